@@ -32,7 +32,7 @@ build: ## build bin/freshet, a static binary that says which commit it is of
 .PHONY: archive
 archive: build ## pack bin/freshet.tar.gz: the program, its unit and configuration, and the handbooks
 	@tar czf $(BIN)/freshet.tar.gz --exclude='*_test.go' --exclude='deploy/go.*' --exclude=deploy/internal --transform 's,^,freshet/,' \
-		-C $(BIN) freshet -C $(CURDIR)/deploy/systemd freshet.service freshet.yaml -C $(CURDIR) deploy README.md ARCHITECTURE.md cluster/README.md origin/README.md origin/resumable-stream relay/README.md
+		-C $(BIN) freshet -C $(CURDIR)/deploy/systemd freshet.service freshet.yaml -C $(CURDIR) deploy README.md docs origin/resumable-stream
 
 .PHONY: run
 run: build ## run the demo: three relays, live matches and tickers, and a page (ARGS="..." passes flags)

@@ -16,11 +16,12 @@ import (
 // The README's examples work as printed, where their interpreter is here, even if the relay is silent at first. Only the
 // time that they wait for it is shorter here.
 func TestReadmeExamples(t *testing.T) {
-	text, err := os.ReadFile("README.md")
+	text, err := os.ReadFile("../docs/reference/publishers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	publishing, _, _ := strings.Cut(string(text), "## From NATS JetStream") // which TestReadmeOfJetStream tries
+	_, publishing, _ := strings.Cut(string(text), "## One request per event")
+	publishing, _, _ = strings.Cut(publishing, "\n## ")
 	run := map[string][]string{
 		"sh":     {"sh", "-c", "CODE"},
 		"js":     {"node", "--input-type=module", "-e", "CODE"},
@@ -32,7 +33,7 @@ func TestReadmeExamples(t *testing.T) {
 	for _, block := range blocks {
 		language, code := block[1], strings.TrimPrefix(block[2], "<?php\n")
 		command := run[language]
-		if command == nil || strings.Contains(code, "bin/freshet") { // TestReadmeOfAudience tries what needs a whole relay
+		if command == nil {
 			continue
 		}
 		seen[language]++
@@ -104,7 +105,7 @@ func TestReadmeAudienceAfterSilence(t *testing.T) {
 	if err != nil {
 		t.Skip("no Node on this machine")
 	}
-	text, err := os.ReadFile("README.md")
+	text, err := os.ReadFile("../docs/reference/audience.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,11 +4,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
-// The chat in the subscribers' handbook works with the browser side of the AI SDK: an answer that a page has begun to read is whole after a
+// The chat in the manual works with the browser side of the AI SDK: an answer that a page has begun to read is whole after a
 // reload, in a second tab, and after its end.
 func TestReadmeOfAnswers(t *testing.T) {
 	t.Parallel()
@@ -16,18 +15,8 @@ func TestReadmeOfAnswers(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(clients, "node_modules", "ai")); err != nil {
 		t.Skip("the npm package ai is not here: make test installs it")
 	}
-	text, err := os.ReadFile(filepath.Join("..", "..", "relay", "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(text), "## Answers of a language model")
-	section, _, _ = strings.Cut(section, "\n## ")
+	section := readPage(t, "docs/guides/llm-responses.md")
 	r := newReader(t, section)
-	freshet, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.run("mkdir bin && ln -s " + freshet + " bin/freshet")
 	for _, b := range blocksOf(section) {
 		switch {
 		case b.file != "":

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +9,7 @@ import (
 	"freshet/cmd/freshet/child"
 )
 
-// What the origins' handbook says of the audience works as printed: the camera runs while somebody watches, and goes on when the relay was away.
+// What the manual says of the audience works as printed: the camera runs while somebody watches, and goes on when the relay was away.
 func TestReadmeOfAudience(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"node", "curl"} {
@@ -19,18 +17,8 @@ func TestReadmeOfAudience(t *testing.T) {
 			t.Skipf("%s is not installed", program)
 		}
 	}
-	text, err := os.ReadFile(filepath.Join("..", "..", "origin", "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(text), "### Work only while somebody watches")
-	section, _, _ = strings.Cut(section, "\n### ")
+	section := readPage(t, "docs/reference/audience.md")
 	r := newReader(t, section)
-	freshet, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.run("mkdir bin && ln -s " + freshet + " bin/freshet")
 	var program string
 	var steps []string
 	for _, b := range blocksOf(section) {

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 )
 
-// What the origins' handbook says of JetStream works as printed, from a server of one's own to the first event.
+// What the manual says of JetStream works as printed, from a server of one's own to the first event.
 func TestReadmeOfJetStream(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"nats-server", "nats"} {
@@ -17,17 +14,9 @@ func TestReadmeOfJetStream(t *testing.T) {
 			t.Skipf("%s is not installed; make test does that", program)
 		}
 	}
-	text, err := os.ReadFile(filepath.Join("..", "..", "origin", "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(text), "## From NATS JetStream")
+	section := readPage(t, "docs/reference/nats.md")
 	r := newReader(t, section)
-	freshet, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.run("export NATS_URL=nats://127.0.0.1:4222; mkdir bin && ln -s " + freshet + " bin/freshet")
+	r.run("export NATS_URL=nats://127.0.0.1:4222")
 	for _, b := range blocksOf(section) {
 		if b.language != "sh" {
 			continue

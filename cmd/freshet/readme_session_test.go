@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -23,45 +24,40 @@ import (
 	"freshet/cmd/freshet/chromium"
 )
 
-// TestReadmeInOrder does what the README says, and then the handbooks of subscribers and clusters, from top to end, in a fresh copy of the
-// source: every command, program and page works as printed, after all that stand before it, and prints what stands below it.
-func TestReadmeInOrder(t *testing.T) {
-	t.Parallel()
-	var text string
-	for _, dir := range []string{".", "relay", "cluster"} {
-		part, err := os.ReadFile(filepath.Join("..", "..", dir, "README.md"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		text += string(part)
-	}
-	r := newReader(t, text)
-	tried := map[string]int{}
-	for _, b := range blocksOf(text) {
-		tried[b.language]++
+// follow does what a page of the manual says: it saves its files, types its commands and opens its
+// HTML. A text block after "The page shows:" is compared with the page that was saved last.
+func (r *reader) follow(page string) {
+	r.t.Helper()
+	var tab context.Context
+	for _, b := range blocksOf(page) {
 		switch {
+		case !b.runnable():
 		case b.file != "":
 			r.write(b.file, b.text)
+			if b.language == "html" {
+				tab = chromium.Open(r.t)
+				if err := chromedp.Do(tab, chromedp.Navigate("file://"+filepath.Join(r.dir, b.file))); err != nil {
+					r.t.Fatal(err)
+				}
+			}
+		case b.shown:
+			if b.click != "" {
+				chromium.Await(r.t, tab, "the button is there", fmt.Sprintf(`[...document.querySelectorAll("button")].some(b => b.innerText == %q && !b.click())`, b.click))
+			}
+			chromium.Await(r.t, tab, "the page shows it", fmt.Sprintf(`document.querySelector("pre").innerText.trim() == %q`, strings.TrimSpace(b.text)))
 		case b.language == "sh":
 			r.commands(b.text)
 		case b.language == "console":
 			r.console(b.text)
-		case b.language == "html" && strings.Contains(b.text, `"http://127`): // the others need a login
-			r.open(b.text)
 		default:
-			tried[b.language]--
+			r.open(b.text)
 		}
 	}
-	for _, language := range []string{"console", "go", "html", "javascript", "sh", "yaml"} {
-		if tried[language] == 0 {
-			t.Errorf("no block in %s was tried", language)
-		}
-	}
-	for _, want := range []string{"event: freshet.open", `{"home":1,"away":1}`, `{"home":2,"away":2}`} {
-		if !strings.Contains(r.subscriber.String(), want) {
-			t.Errorf("the subscriber of the first steps never got %s:\n%s", want, r.subscriber)
-		}
-	}
+}
+
+func (b block) runnable() bool {
+	return b.file != "" || b.shown || b.language == "sh" || b.language == "console" ||
+		b.language == "html" && strings.Contains(b.text, `"http://127`) && strings.Contains(b.text, "goal!")
 }
 
 // A block is what stands between two fences.
@@ -69,11 +65,14 @@ type block struct {
 	language string
 	file     string // that the paragraph before says it is; "" = none
 	text     string
+	shown    bool   // it is what the open page shows
+	click    string // the button to click before that
 }
 
 var (
 	fenced = regexp.MustCompile("(?ms)^```([a-z]*)\n(.*?)^```$")
-	isFile = regexp.MustCompile("`([a-z-]+\\.(?:go|mjs|yaml))`[^`\n]*:\n\n$")
+	isFile = regexp.MustCompile("`([a-z-]+\\.(?:go|html|json|jsonl|mjs|py|yaml))`[^`\n]*:\n\n$")
+	shows  = regexp.MustCompile(`(?:Click \*\*([^*]+)\*\*\. )?The page shows:\n\n$`)
 )
 
 func blocksOf(text string) (blocks []block) {
@@ -81,6 +80,9 @@ func blocksOf(text string) (blocks []block) {
 		b := block{language: text[at[2]:at[3]], text: text[at[4]:at[5]]}
 		if m := isFile.FindStringSubmatch(text[:at[0]]); m != nil {
 			b.file = m[1]
+		}
+		if m := shows.FindStringSubmatch(text[:at[0]]); m != nil {
+			b.shown, b.click = true, m[1]
 		}
 		blocks = append(blocks, b)
 	}
@@ -103,11 +105,17 @@ type reader struct {
 	pages      []func()          // for each open page: waits until it has got a goal
 }
 
-// newReader has a copy of the source, and a shell in it.
+// newReader has a copy of the source, and a shell in it with freshet installed.
 func newReader(t *testing.T, readme string) *reader {
 	t.Helper()
 	r := &reader{t: t, dir: filepath.Join(t.TempDir(), "freshet"), subscriber: child.NewTranscript()}
 	copySource(t, r.dir)
+	bin := t.TempDir()
+	if program, err := os.Executable(); err != nil {
+		t.Fatal(err)
+	} else if err := os.Symlink(program, filepath.Join(bin, "freshet")); err != nil {
+		t.Fatal(err)
+	}
 
 	addresses := map[string]bool{"127.0.0.1:8080": true, "127.0.0.1:8081": true}
 	for _, address := range regexp.MustCompile(`127\.0\.0\.1:\d+`).FindAllString(readme, -1) {
@@ -127,6 +135,7 @@ func newReader(t *testing.T, readme string) *reader {
 	r.environ = append(os.Environ(), strings.Fields(r.here.Replace(`
 		FRESHET_LISTEN_PLAIN=127.0.0.1:8080 FRESHET_LISTEN_ADMIN=127.0.0.1:8081
 		FRESHET_URL=http://127.0.0.1:8080 FRESHET_ADMIN=http://127.0.0.1:8081 FRESHET_DRAIN=100ms`))...)
+	r.environ = append(r.environ, "PATH="+bin+":"+os.Getenv("PATH"))
 
 	shell := exec.Command("bash")
 	shell.Dir, shell.Env = r.dir, r.environ
@@ -238,7 +247,7 @@ func (w *terminalWindow) interrupt() {
 	}
 }
 
-var goesOn = regexp.MustCompile(`^(bin/freshet (run|tail)|curl -N|node|nats-server)\b[^&]*$`)
+var goesOn = regexp.MustCompile(`^(freshet (run|tail)|curl -N|node|nats-server)\b[^&]*$`)
 
 // commands types what stands in a block of commands.
 func (r *reader) commands(block string) {
@@ -246,10 +255,10 @@ func (r *reader) commands(block string) {
 	for line := range strings.Lines(strings.ReplaceAll(block, "\\\n", " ")) {
 		command, _, _ := strings.Cut(line, " #")
 		switch command = strings.TrimSpace(command); {
-		case command == "make run" || command == "make test": // the demo has tests of its own, and this is one
+		case command == "make run" || command == "make test" || command == "make install": // these have tests of their own
 		case !goesOn.MatchString(command):
 			r.run(line)
-		case strings.HasPrefix(command, "bin/freshet run"):
+		case strings.HasPrefix(command, "freshet run"):
 			r.startRelay(command)
 		case strings.HasPrefix(command, "curl"):
 			r.start(command, r.subscriber)

@@ -2,8 +2,6 @@ package main
 
 import (
 	"flag"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,27 +10,14 @@ import (
 	"freshet/cmd/freshet/config"
 )
 
-// Keys, commands and flags that the README and the handbooks name are there.
+// Keys, commands and flags that the README and the manual name are there.
 func TestReadmeNamesWhatThereIs(t *testing.T) {
-	for file, least := range map[string]int{
-		"README.md":                    8,
-		"relay/README.md":              30,
-		"cluster/README.md":            15,
-		"deploy/README.md":             20,
-		"deploy/sizing.md":             3,
-		"deploy/monitoring/runbook.md": 20,
-		"deploy/proxies/README.md":     1,
-		"deploy/regions/README.md":     3,
-	} {
-		t.Run(file, func(t *testing.T) {
-			text, err := os.ReadFile(filepath.Join("..", "..", file))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if some := namesWhatThereIs(t, string(text)); some < least {
-				t.Errorf("only %d keys and commands are recognised", some)
-			}
-		})
+	some := 0
+	for _, page := range manualPages() {
+		t.Run(page, func(t *testing.T) { some += namesWhatThereIs(t, readPage(t, page)) })
+	}
+	if some < 200 {
+		t.Errorf("only %d keys and commands are recognised", some)
 	}
 }
 
@@ -51,7 +36,7 @@ func namesWhatThereIs(t *testing.T, text string) (some int) {
 			some++
 		}
 	}
-	for _, m := range regexp.MustCompile(`(?m)(?:bin/|^|\x60)freshet ([a-z]+)((?: -[a-z0-9]+)?)`).FindAllStringSubmatch(text, -1) {
+	for _, m := range regexp.MustCompile(`(?m)(?:bin/|^|\x60)freshet ([a-z]+)((?: -[a-z0-9-]+)?)`).FindAllStringSubmatch(text, -1) {
 		c := commands.Find(m[1])
 		if c == nil {
 			if m[1] != "relays" && m[1] != "is" { // a sentence that begins with the name

@@ -1,4 +1,4 @@
-// Package handbook does what deploy/README.md says, word for word, on machines made of namespaces.
+// Package handbook does what docs/operations says, word for word, on machines made of namespaces.
 package handbook
 
 import (
@@ -129,7 +129,7 @@ func TestHandbook(t *testing.T) {
 	exchange := func(now string) {
 		tokens = now
 		for i := range 3 {
-			m.on(fmt.Sprint("relay", i+1), "printf '"+tokens+"' >/etc/freshet/tokens\n"+book["Changing something"][0])
+			m.on(fmt.Sprint("relay", i+1), "printf '"+tokens+"' >/etc/freshet/tokens\n"+book["Reloading"][0])
 		}
 	}
 	exchange(`first\nsecond`)
@@ -183,9 +183,13 @@ func pack(t *testing.T) string {
 // commands returns the handbook's shell commands, by the heading that they stand under.
 func commands(t *testing.T) map[string][]string {
 	t.Helper()
-	text, err := os.ReadFile("../README.md")
-	if err != nil {
-		t.Fatal(err)
+	var text []byte
+	for _, page := range []string{"deployment.md", "upgrading.md"} {
+		part, err := os.ReadFile("../../docs/operations/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = append(text, part...)
 	}
 	blocks, heading := map[string][]string{}, ""
 	for _, m := range regexp.MustCompile("(?ms)^#+ ([^\n]*)$|^```sh\n(.*?)^```$").FindAllStringSubmatch(string(text), -1) {
@@ -195,7 +199,7 @@ func commands(t *testing.T) map[string][]string {
 			blocks[heading] = append(blocks[heading], m[2])
 		}
 	}
-	for heading, least := range map[string]int{"With systemd": 2, "Changing something": 1, "A cluster": 1} {
+	for heading, least := range map[string]int{"With systemd": 2, "Reloading": 1, "A cluster": 1} {
 		if len(blocks[heading]) < least {
 			t.Fatalf("%q has %d blocks of commands, want %d", heading, len(blocks[heading]), least)
 		}

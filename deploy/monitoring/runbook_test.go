@@ -54,7 +54,7 @@ func TestRunbookCommands(t *testing.T) {
 
 func readRunbook(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("runbook.md")
+	text, err := os.ReadFile("../../docs/operations/runbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,5 @@
 # /etc/freshet/freshet.yaml of an edge: a relay near the viewers, one of two or more in its region. It never owns a topic.
-# README.md beside this file has the whole picture.
+# docs/operations/regions.md has the whole picture.
 listen:
   public: ":443"                       # TCP and UDP
   plain: off

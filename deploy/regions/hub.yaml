@@ -1,5 +1,5 @@
 # /etc/freshet/freshet.yaml of a hub: a relay in the region of the origin, one of two or more. It owns topics, and has viewers too.
-# README.md beside this file has the whole picture.
+# docs/operations/regions.md has the whole picture.
 listen:
   public: ":443"                       # TCP and UDP
   plain: off
