@@ -14,7 +14,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.8.0
 
 # What the tests start besides Go: a command and the Debian package that has it.
 NEEDS   := chromium:chromium nghttp:nghttp2-client gtlsclient:ngtcp2-client node:nodejs npm:npm python3:python3 php:php-cli curl:curl buildah:buildah cc:gcc
-SERVERS := nginx:nginx haproxy:haproxy varnishd:varnish caddy:caddy prometheus:prometheus promtool:prometheus nats-server:nats-server
+SERVERS := nginx:nginx haproxy:haproxy varnishd:varnish caddy:caddy prometheus:prometheus promtool:prometheus nats-server:nats-server redis-server:redis-server
 
 SUDO  := $(if $(filter 0,$(shell id -u)),,sudo)
 
