@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,8 +20,10 @@ func (l *loader) check() {
 	l.checkAmounts()
 	l.checkWords()
 	l.checkAccess()
-	if l.config.History.Dir == "off" {
-		l.config.History.Dir = ""
+	if dir := l.config.History.Dir; isOff(dir) {
+		if _, err := os.Stat(dir); dir == "off" || err != nil { // history in a folder named "false" is kept
+			l.config.History.Dir = ""
+		}
 	}
 	l.checkCluster()
 	l.checkDev()
@@ -48,7 +51,7 @@ func (l *loader) checkListen() {
 		{"listen.plain", &listen.Plain},
 		{"listen.admin", &listen.Admin},
 	} {
-		if *a.address == "off" {
+		if isOff(*a.address) && *a.address != "0" {
 			*a.address = ""
 		}
 		if *a.address == "" {
@@ -201,6 +204,12 @@ func within[T cmp.Ordered](l *loader, key string, value, least, most T) {
 
 func (l *loader) checkWords() {
 	c := l.config
+	for _, word := range []*string{&c.Log.Level, &c.Log.Format, &c.Cluster.Role} {
+		*word = strings.ToLower(strings.TrimSpace(*word))
+	}
+	if c.Log.Level == "warning" {
+		c.Log.Level = "warn"
+	}
 	for i, pattern := range c.Compress.Except {
 		if strings.TrimPrefix(pattern, "!") == "" || strings.ContainsFunc(pattern, func(r rune) bool { return r <= ' ' || r > '~' }) {
 			l.complain(fmt.Sprintf("compress.except[%d]", i), fmt.Sprintf("%q is not the name of a topic, or one with * for any characters", pattern))
@@ -224,10 +233,9 @@ func (l *loader) checkWords() {
 	}
 }
 
-// isOrigin reports whether text is an origin as a browser sends it: scheme, host, and a port if it is not the scheme's own.
-// https://html.spec.whatwg.org/multipage/browsers.html#ascii-serialisation-of-an-origin
+// isOrigin reports whether text names a scheme, a host and at most a port. Apps have schemes of
+// their own, as in capacitor://localhost. The relay normalizes the spelling.
 func isOrigin(text string) bool {
 	u, err := url.Parse(text)
-	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.Scheme+"://"+u.Host == text &&
-		strings.ToLower(text) == text
+	return err == nil && u.Host != "" && strings.EqualFold(u.Scheme+"://"+u.Host, strings.TrimSuffix(text, "/"))
 }

@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"regexp"
 	"strconv"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -30,7 +29,7 @@ func (d *document) read(text []byte) {
 	case errors.Is(err, io.EOF):
 		return // an empty file sets nothing
 	case err != nil:
-		d.syntax(err)
+		d.syntax(err, text)
 		return
 	}
 	d.section("", root.Content[0], reflect.ValueOf(d.config).Elem())
@@ -38,20 +37,11 @@ func (d *document) read(text []byte) {
 	var second yaml.Node
 	if err := decoder.Decode(&second); !errors.Is(err, io.EOF) {
 		if err != nil {
-			d.syntax(err)
+			d.syntax(err, text)
 			return
 		}
 		d.at(&second, "", "a second document: a configuration is one")
 	}
-}
-
-// syntax reports an error of the YAML parser, with the line that is in its message.
-func (d *document) syntax(err error) {
-	where, text := d.name, strings.TrimPrefix(err.Error(), "yaml: ")
-	if line, rest, ok := strings.Cut(text, ": "); ok && strings.HasPrefix(line, "line ") {
-		where, text = d.name+":"+line[len("line "):], rest
-	}
-	d.problems = append(d.problems, Problem{Where: where, Text: "not YAML: " + text})
 }
 
 // at reports a mistake at node.
@@ -109,7 +99,7 @@ func (d *document) mapping(path string, node *yaml.Node, entry func(name string,
 
 // value reads one value of any kind.
 func (d *document) value(path string, node *yaml.Node, v reflect.Value) {
-	if isNull(node) {
+	if d.needsQuotes(path, node) || isNull(node) {
 		return // "key:" with nothing after it leaves the default
 	}
 	switch target := v.Addr().Interface().(type) {
@@ -178,7 +168,9 @@ func (d *document) token(path string, node *yaml.Node) (token Token) {
 }
 
 func (d *document) text(path string, node *yaml.Node) (text string) {
-	d.scalar(path, node, reflect.ValueOf(&text).Elem())
+	if !d.needsQuotes(path, node) {
+		d.scalar(path, node, reflect.ValueOf(&text).Elem())
+	}
 	return text
 }
 
@@ -189,6 +181,7 @@ func (d *document) scalar(path string, node *yaml.Node, v reflect.Value) {
 	}
 	text, err := expand(node.Value, d.variables)
 	if err == nil {
+		d.noteEmptyReference(path, node.Value, text)
 		err = setText(v, text)
 	}
 	if err != nil {
@@ -200,6 +193,9 @@ func (d *document) scalar(path string, node *yaml.Node, v reflect.Value) {
 func kind(node *yaml.Node) string {
 	switch node.Kind {
 	case yaml.MappingNode:
+		if node.Style == yaml.FlowStyle && len(node.Content) == 2 && isNull(node.Content[1]) {
+			return "a mapping: a value that begins with { needs quotes"
+		}
 		return "a mapping"
 	case yaml.SequenceNode:
 		return "a list"

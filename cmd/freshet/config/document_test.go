@@ -54,7 +54,7 @@ cors:
 		{"twice", "retry: 1s\nretry: 2s\n", []string{`freshet.yaml:2: retry: is set in line 1 already`}},
 		{"alias", "retry: &r 1s\nstall: *r\n", []string{`freshet.yaml:2: stall: must be one value, not an alias (*r): aliases are not read here`}},
 		{"not YAML", "a: b: c\n", []string{`freshet.yaml: not YAML: mapping values are not allowed in this context`}},
-		{"not YAML, with its line", "a: 1\n\tb: 2\n", []string{`freshet.yaml:2: not YAML: found a tab character that violates indentation`}},
+		{"not YAML, with its line", "a: 1\n\tb: 2\n", []string{`freshet.yaml:2: not YAML: a tab is used for indentation: use spaces`}},
 		{"two documents", "retry: 1s\n---\nretry: 2s\n", []string{`freshet.yaml:2: a second document: a configuration is one`}},
 		{"not a mapping", "hello\n", []string{`freshet.yaml:1: must be a mapping, KEY: VALUE a line, not "hello"`}},
 		{"variables", "publish:\n  tokens: [\"${NOBODY}\", \"a$$b\", \"${\"]\n", []string{
@@ -130,10 +130,10 @@ publish:
 		{"an application without an address", "access: {ask: app.example, public: [a]}\n", []string{
 			`freshet.yaml:1: access.ask: "app.example" is not a URL of the form http(s)://HOST/PATH`,
 		}},
-		{"origins", "cors:\n  origins: [https://a.example, http://b:8080, \"*\", a.example, https://a.example/, HTTPS://A.example]\n", []string{
+		{"origins", "cors:\n  origins: [https://a.example, http://b:8080, \"*\", a.example, https://a.example/app, https://me@a.example, https://a.example/, HTTPS://A.example, capacitor://localhost]\n", []string{
 			`freshet.yaml:2: cors.origins[3]: "a.example" is not an origin: write it like https://example.com, or *`,
-			`freshet.yaml:2: cors.origins[4]: "https://a.example/" is not an origin: write it like https://example.com, or *`,
-			`freshet.yaml:2: cors.origins[5]: "HTTPS://A.example" is not an origin: write it like https://example.com, or *`,
+			`freshet.yaml:2: cors.origins[4]: "https://a.example/app" is not an origin: write it like https://example.com, or *`,
+			`freshet.yaml:2: cors.origins[5]: "https://me@a.example" is not an origin: write it like https://example.com, or *`,
 		}},
 		{"feeds", `
 feeds:

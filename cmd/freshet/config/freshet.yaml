@@ -9,8 +9,12 @@
 # Every user of a machine can read the flags of its programs: set secrets elsewhere.
 #
 # ${NAME} is replaced by the environment variable NAME, ${NAME:-text} by text
-# if NAME is not set, $$ by a dollar sign. Write durations like 500ms, 30s, 5m,
-# 24h, 7d, and sizes like 64KiB, 1MiB, or in bytes.
+# if NAME is unset or empty, $$ by a dollar sign. An empty variable that would
+# turn an access check off is an error; write ${NAME:-} to allow it.
+#
+# Write durations like 500ms, 30s, 5m, 24h, 7d, and sizes like 64KiB, 1.5MiB, or
+# in bytes. Mi and MiB are binary, M and MB decimal. Switches are true/false,
+# yes/no or on/off. Sizes and switches may be in any case.
 
 listen:
   public: ""                  # HOST:PORT for TLS (HTTP/1.1 and HTTP/2); needs a certificate; "" or off: none
@@ -98,7 +102,8 @@ access:                       # who may read: everybody, until secret, keys or a
                               # not logged in
 
 cors:
-  origins: ["*"]              # sites whose pages may subscribe, like https://example.com; only sites listed by name get cookies sent
+  origins: ["*"]              # sites whose pages may subscribe, like https://example.com or https://*.example.com (all its
+                              # subdomains). "*" allows every site, but without cookies
 
 cluster:                      # relays that share all topics; off until name, gossip, links, join, key or tls is set
   name: ""                    # of this relay, unique in the cluster; "": the name of the host

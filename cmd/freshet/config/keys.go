@@ -3,6 +3,7 @@ package config
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -103,7 +104,7 @@ func setText(v reflect.Value, text string) error {
 }
 
 func set[T any](target *T, parse func(string) (T, error), text string) error {
-	value, err := parse(text)
+	value, err := parse(strings.TrimSpace(text))
 	if err == nil {
 		*target = value
 	}
@@ -121,21 +122,27 @@ func parseTokens(text string) ([]Token, error) {
 }
 
 func parseSwitch(text string) (bool, error) {
-	switch text {
-	case "true", "on":
+	switch strings.ToLower(text) {
+	case "true", "on", "yes", "y", "1", "enabled":
 		return true, nil
-	case "false", "off":
+	case "false", "off", "no", "n", "0", "disabled", "none":
 		return false, nil
 	}
 	return false, fmt.Errorf("%q is neither true nor false", text)
 }
 
+// isOff reports whether text is a spelling of false.
+func isOff(text string) bool {
+	on, err := parseSwitch(text)
+	return err == nil && !on
+}
+
 func parseCount(text string) (int, error) {
-	n, err := strconv.ParseUint(text, 10, strconv.IntSize-1)
-	if err != nil {
+	n, ok := parseDecimal(text)
+	if !ok || !n.IsInt() || n.Num().BitLen() >= strconv.IntSize {
 		return 0, fmt.Errorf("%q is not a whole number", text)
 	}
-	return int(n), nil
+	return int(n.Num().Int64()), nil
 }
 
 func parseNumber(text string) (float64, error) {
@@ -170,13 +177,25 @@ func (c *Config) Take(from *Config, names []string) {
 // shared are the keys, and the sections, that should be the same at all relays of a cluster. So should feeds, which relays notice by themselves.
 var shared = []string{"topics", "publish", "access", "cors", "limits.event_bytes"}
 
+// alwaysSummed are the shared keys of the first release. Every other shared key counts only if it
+// differs from its default, so that relays of different releases agree during an upgrade.
+var alwaysSummed = strings.Fields(`
+	topics.events topics.bytes topics.age topics.keys topics.ended topics.linger topics.forget
+	topics.coalesce limits.event_bytes publish.tokens access.public access.secret access.keys
+	access.issuer access.audience access.cookie access.query access.ask cors.origins`)
+
 // SharedSum returns a hash of the settings that should be the same at all relays of a cluster. It is never 0.
 func (c *Config) SharedSum() uint64 {
 	h := sha256.New()
+	changed := Changes(Default(), c)
 	for _, k := range keys(c) {
 		section, _, _ := strings.Cut(k.path, ".")
-		if slices.Contains(shared, section) || slices.Contains(shared, k.path) {
+		switch {
+		case slices.Contains(alwaysSummed, k.path):
 			fmt.Fprintf(h, "%s %#v\n", k.path, k.value.Interface())
+		case slices.Contains(changed, k.path) && (slices.Contains(shared, section) || slices.Contains(shared, k.path)):
+			value, _ := json.Marshal(k.value.Interface()) // follows pointers, which %#v prints as addresses
+			fmt.Fprintf(h, "%s %s\n", k.path, value)
 		}
 	}
 	return binary.BigEndian.Uint64(h.Sum(nil)) | 1

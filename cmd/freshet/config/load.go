@@ -34,7 +34,7 @@ func (l *Layers) Set(flag, key, text string) {
 // Load reads the layers into one configuration and checks it as a whole.
 // An error is always [Problems]; the configuration is then incomplete.
 func Load(layers Layers) (*Config, error) {
-	l := &loader{config: Default(), origin: map[string]string{}}
+	l := &loader{config: Default(), origin: map[string]string{}, emptied: map[string]string{}}
 	file, _ := Lookup(layers.Environ, "FRESHET_CONFIG")
 	if file = cmp.Or(layers.File, file); file != "" {
 		l.file(file, layers.Environ)
@@ -42,6 +42,7 @@ func Load(layers Layers) (*Config, error) {
 	l.environ(layers.Environ)
 	l.flags(layers.Flags)
 	l.config.Dev = layers.Dev
+	l.checkEmptied()
 	l.check()
 	if len(l.problems) > 0 {
 		return l.config, l.problems
@@ -53,6 +54,7 @@ func Load(layers Layers) (*Config, error) {
 type loader struct {
 	config   *Config
 	origin   map[string]string // by key, who set it last: "freshet.yaml:12"
+	emptied  map[string]string // by key, the complaint about an empty variable that widens access
 	problems Problems
 }
 
@@ -115,6 +117,11 @@ func (l *loader) environ(environ []string) {
 			}
 			continue
 		}
+		if l.emptiesRestriction(known[i], text) {
+			l.origin[known[i].path] = name
+			l.emptied[known[i].path] = "the variable is empty, which would turn off the check that the file sets: give it a value, or unset it"
+			continue
+		}
 		l.text(known[i], name, text)
 	}
 }
@@ -139,6 +146,7 @@ func (l *loader) flags(settings []Setting) {
 // text sets one key from its text form.
 func (l *loader) text(k key, where, text string) {
 	l.origin[k.path] = where
+	l.forgetEmptied(k.path)
 	if err := setText(k.value, text); err != nil {
 		l.complain(k.path, err.Error())
 	}

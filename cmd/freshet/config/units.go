@@ -1,31 +1,29 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"math"
+	"math/big"
 	"net/netip"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // Bytes is a size.
 type Bytes int64
 
-// The units a size may be written in. The binary ones come first, the larger
-// first, so that String finds the shortest form.
+// The binary units, the larger first, so that String finds the shortest form.
 var byteUnits = []struct {
 	name string
 	size Bytes
-}{
-	{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10},
-	{"GB", 1e9}, {"MB", 1e6}, {"KB", 1e3}, {"B", 1},
-}
+}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}}
 
 // String writes b in the largest binary unit that divides it.
 func (b Bytes) String() string {
-	for _, u := range byteUnits[:3] {
+	for _, u := range byteUnits {
 		if b != 0 && b%u.size == 0 {
 			return strconv.FormatInt(int64(b/u.size), 10) + u.name
 		}
@@ -33,35 +31,71 @@ func (b Bytes) String() string {
 	return strconv.FormatInt(int64(b), 10)
 }
 
-// ParseBytes reads a size: a whole number and a unit, or bytes without one.
-func ParseBytes(text string) (Bytes, error) {
-	digits := text
-	unit := Bytes(1)
-	for _, u := range byteUnits {
-		if rest, ok := strings.CutSuffix(text, u.name); ok {
-			digits, unit = strings.TrimRight(rest, " "), u.size
-			break
-		}
-	}
-	n, err := strconv.ParseUint(digits, 10, 63)
-	if errors.Is(err, strconv.ErrRange) || err == nil && Bytes(n) > math.MaxInt64/unit {
-		return 0, fmt.Errorf("%q is larger than any size", text)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("%q is not a size: write it like 64KiB, 1MiB or 4096", text)
-	}
-	return Bytes(n) * unit, nil
+// sizePrefixes are the units of a size in lower case, without the optional B.
+var sizePrefixes = map[string]int64{
+	"": 1, "k": 1e3, "m": 1e6, "g": 1e9, "t": 1e12,
+	"ki": 1 << 10, "mi": 1 << 20, "gi": 1 << 30, "ti": 1 << 40,
 }
 
-// ParseDuration reads what time.ParseDuration reads, and days: 7d, 1d12h.
+// ParseBytes reads a size: a number and a unit in any case, or bytes without one. Mi and MiB are
+// binary, M and MB decimal. A size such as 0.1KiB is rounded down to whole bytes.
+func ParseBytes(text string) (Bytes, error) {
+	number := strings.TrimRightFunc(text, unicode.IsLetter)
+	unit := sizePrefixes[strings.TrimSuffix(strings.ToLower(text[len(number):]), "b")]
+	n, ok := parseDecimal(strings.TrimSpace(number))
+	if !ok || unit == 0 || unit == 1 && !n.IsInt() {
+		return 0, fmt.Errorf("%q is not a size: write it like 64KiB, 1MiB or 4096", text)
+	}
+	n.Mul(n, big.NewRat(unit, 1))
+	size := new(big.Int).Quo(n.Num(), n.Denom())
+	if !size.IsInt64() {
+		return 0, fmt.Errorf("%q is larger than any size", text)
+	}
+	return Bytes(size.Int64()), nil
+}
+
+var (
+	decimal = regexp.MustCompile(`^\d+(_\d+)*(\.\d+)?([eE]\+?\d\d?)?$`)
+	grouped = regexp.MustCompile(`^[1-9]\d{0,2}\.000$`) // one, or a thousand in much of Europe
+)
+
+// parseDecimal reads 1.5, 1_000_000 and 1e+06, which is how Helm writes a million, exactly.
+func parseDecimal(text string) (*big.Rat, bool) {
+	if !decimal.MatchString(text) || grouped.MatchString(text) {
+		return nil, false
+	}
+	return new(big.Rat).SetString(strings.ReplaceAll(text, "_", ""))
+}
+
+var durationUnit = regexp.MustCompile(` *[A-Za-z]+ *`)
+
+// shortUnit returns the unit of time.ParseDuration, or d, for a word such as "min" or "Hours".
+func shortUnit(word string) string {
+	word = strings.TrimSpace(word)
+	switch strings.TrimSuffix(strings.ToLower(word), "s") {
+	case "msec", "millisecond":
+		return "ms"
+	case "", "sec", "second":
+		return "s"
+	case "min", "minute": // not M, which may mean months
+		return "m"
+	case "h", "hr", "hour":
+		return "h"
+	case "d", "day":
+		return "d"
+	}
+	return word
+}
+
+// ParseDuration reads what time.ParseDuration reads, days (7d, 1d12h) and words (5 min).
 // It refuses negative durations, since no setting can have one.
 func ParseDuration(text string) (time.Duration, error) {
 	if n, err := strconv.ParseFloat(text, 64); err == nil && n != 0 {
 		return 0, fmt.Errorf("%q has no unit: write it like %ss or %sm", text, text, text)
 	}
-	clock := text
+	clock := durationUnit.ReplaceAllStringFunc(text, shortUnit)
 	var days time.Duration
-	if head, tail, ok := strings.Cut(text, "d"); ok {
+	if head, tail, ok := strings.Cut(clock, "d"); ok {
 		n, err := strconv.ParseUint(head, 10, 16) // 65,535 days do not overflow
 		if err != nil {
 			return 0, notDuration(text)
@@ -124,11 +158,8 @@ type SelfSigned struct {
 
 // parseSelfSigned reads true, false, or the names themselves, separated by commas.
 func parseSelfSigned(text string) (SelfSigned, error) {
-	switch text {
-	case "true":
-		return SelfSigned{On: true}, nil
-	case "false", "":
-		return SelfSigned{}, nil
+	if on, err := parseSwitch(text); err == nil || text == "" {
+		return SelfSigned{On: on}, nil
 	}
 	names, err := parseList(text)
 	return SelfSigned{On: err == nil, Names: names}, err
@@ -144,12 +175,12 @@ const (
 )
 
 func parseHTTP3(text string) (HTTP3, error) {
-	switch text {
-	case "auto":
+	switch on, err := parseSwitch(text); {
+	case strings.EqualFold(text, "auto"):
 		return HTTP3Auto, nil
-	case "on", "true":
+	case on:
 		return HTTP3On, nil
-	case "off", "false":
+	case err == nil:
 		return HTTP3Off, nil
 	}
 	return "", fmt.Errorf("%q is not one of auto, on, off", text)

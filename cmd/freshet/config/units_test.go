@@ -10,12 +10,14 @@ func TestParseBytes(t *testing.T) {
 	for text, want := range map[string]Bytes{
 		"0": 0, "4096": 4096, "64KiB": 64 << 10, "1 MiB": 1 << 20, "2GiB": 2 << 30,
 		"5KB": 5000, "1MB": 1e6, "7B": 7, "9223372036854775807": 1<<63 - 1,
+		"10Mi": 10 << 20, "10mb": 1e7, "1.5MiB": 3 << 19, "64K": 64000, "64kib": 64 << 10, "0.1Ki": 102,
+		"1Ti": 1 << 40, "4.294967296e+09": 4 << 30, "1_000": 1000, "010": 10,
 	} {
 		if got, err := ParseBytes(text); got != want || err != nil {
 			t.Errorf("ParseBytes(%q) = %d, %v, want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "KiB", "64K", "1.5MiB", "-1", "+1", "64kib", "1 megabyte", "9223372036854775808", "9007199254740993GiB", "1MiBKiB"} {
+	for _, text := range []string{"", "KiB", "1.5", "1,5MiB", "1.000MB", "1e99", "-1", "+1", "64ib", "1 megabyte", "9223372036854775808", "9007199254740993GiB", "1MiBKiB"} {
 		if got, err := ParseBytes(text); err == nil {
 			t.Errorf("ParseBytes(%q) = %d, want an error", text, got)
 		} else if !strings.Contains(err.Error(), `"`+text+`"`) {
@@ -39,6 +41,7 @@ func TestParseDuration(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"0": 0, "0s": 0, "500ms": 500 * time.Millisecond, "1h30m": 90 * time.Minute,
 		"7d": 7 * 24 * time.Hour, "1d12h": 36 * time.Hour, "0d": 0,
+		"5min": 5 * time.Minute, "30 S": 30 * time.Second, "1 day 2 Hours": 26 * time.Hour,
 	} {
 		if got, err := ParseDuration(text); got != want || err != nil {
 			t.Errorf("ParseDuration(%q) = %v, %v, want %v", text, got, err, want)
@@ -48,6 +51,7 @@ func TestParseDuration(t *testing.T) {
 		"15":            "15s",
 		"1.5":           "1.5s",
 		"":              "30s",
+		"1M":            "30s",
 		"soon":          "30s",
 		"-3s":           "negative",
 		"1d-3h":         "7d",

@@ -1,0 +1,82 @@
+package config
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// syntaxHints name the usual causes of the YAML parser's errors. A hint applies if the parser's
+// message matches, and so does a line without its quoted strings and its comment.
+var syntaxHints = []struct {
+	message, line *regexp.Regexp
+	hint          string
+}{
+	{re(`tab character|cannot start any token`), re(`^[ -]*\t`), "a tab is used for indentation: use spaces"},
+	{re(`alphabetic or numeric|unknown anchor`), re(`([\[,]|[:-]\s)\s*\*`), `an unquoted * begins a YAML alias: put the value in quotes, like ["*"]`},
+	{re(`expected ','`), re(`[\[{,].*\$\{|^\s*\$\{`), `${...} inside [ ] or { } needs quotes, like ["${NAME}"]`},
+	{re(`expected ','|expected key`), re(`[\[{,].*[^\s$]\{[\w$.]+\}|[:-]\s+\{[\w$.]+\}\S`), `a value with { } needs quotes here, like "users/{sub}"`},
+	{re(`expected`), re(`\[[0-9a-fA-F]*:[0-9a-fA-F:]+\]|[\[,]\s*::`), `an IPv6 address needs quotes, like "[::1]:8080"`},
+	{re(`expected`), re(`[\[,]\s*!`), "an unquoted ! begins a YAML tag: put the value in quotes"},
+	{re(`cannot start any token`), re("([\\[,]|[:-]\\s)\\s*[@%`]"), "a value that begins with @, % or ` needs quotes"},
+	{re(`escape character|hexdecimal`), re(`""`), `a backslash in double quotes begins an escape: use single quotes, like 'C:\keys'`},
+	{re(`UTF-8`), re(`\x{FFFD}`), "the file is not UTF-8: save it as UTF-8"},
+	{re(`expected ':'`), re(`^\s*\w+[:=]\S`), "write KEY: VALUE, with a space after the colon"},
+}
+
+func re(pattern string) *regexp.Regexp { return regexp.MustCompile(pattern) }
+
+var (
+	parserError = re(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)`)
+	quoted      = re(`"[^"]*"|'[^']*'`)
+	comment     = re(`(^|\s)#.*`)
+)
+
+// syntax reports an error of the YAML parser. The parser often names the line at which the enclosing
+// block begins, so the cause is searched from there on.
+func (d *document) syntax(err error, source []byte) {
+	match := parserError.FindStringSubmatch(err.Error())
+	line, _ := strconv.Atoi(match[1])
+	line, text := explainSyntax(strings.Split(string(source), "\n"), line, match[2])
+	where := d.name
+	if line > 0 {
+		where += ":" + strconv.Itoa(line)
+	}
+	d.problems = append(d.problems, Problem{Where: where, Text: "not YAML: " + text})
+}
+
+// explainSyntax returns the line and the hint for a parser's message, or else from and the message.
+func explainSyntax(lines []string, from int, message string) (line int, text string) {
+	for i := max(from-1, 0); i < len(lines); i++ {
+		bare := lines[i]
+		if !strings.Contains(message, "UTF-8") { // a bad byte counts in comments too
+			bare = comment.ReplaceAllString(quoted.ReplaceAllString(bare, `""`), "")
+		}
+		for _, h := range syntaxHints {
+			if h.message.MatchString(message) && h.line.MatchString(bare) {
+				return i + 1, h.hint
+			}
+		}
+	}
+	return from, message
+}
+
+// needsQuotes reports a value that YAML took for markup. Without this, "secret: !x9" would be valid
+// and empty.
+func (d *document) needsQuotes(path string, node *yaml.Node) bool {
+	var first, meaning string
+	empty := node.Kind == yaml.ScalarNode && node.Value == "" && node.Style&^yaml.TaggedStyle == 0
+	switch {
+	case empty && node.Anchor != "":
+		first, meaning = "&", "anchor"
+	case empty && node.Style == yaml.TaggedStyle && node.Tag != "!!null" && node.Tag != "!!str":
+		first, meaning = "!", "tag"
+	default:
+		return false
+	}
+	d.at(node, path, fmt.Sprintf("an unquoted %s begins a YAML %s: put the value in quotes", first, meaning))
+	return true
+}
