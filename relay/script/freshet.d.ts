@@ -1,55 +1,84 @@
-/** Begins to follow one topic or several, up to 32. Add the listeners right after it: the first events come later. */
+/** Subscribes to one topic or several, up to 32. Add listeners right away: events arrive asynchronously. */
 export function follow(topics: string | string[], options?: Options): Following;
 
 export interface Options {
   /**
-   * Where the stream begins: "live" (the default), "state" (the newest event of each key), "oldest" (all that is kept), "start" (the first
-   * event), "-10" (the last ten), or a time such as "2026-11-21T15:00:00Z".
+   * Where the stream starts: "live" (the default), "state" (the latest event of each key), "oldest"
+   * (all that is retained), "start" (the first event), "-10" (the last ten), or a time such as
+   * "-5m" or "2026-11-21T15:00:00Z".
    */
   from?: string;
 
-  /** Begins after this event instead, for example the last one that a server has put into the page. */
+  /** Resumes after this id instead, for example the last one in a server-rendered page. */
   after?: string;
 
-  /** The shortest time between two deliveries. Of the events with the same key only the newest comes. */
-  every?: "1s" | "2s" | "5s" | "10s" | "30s" | "60s";
+  /** Delivers only events with these keys, up to 1,000. A trailing "*" makes a prefix. */
+  keys?: Iterable<string>;
 
-  /** The URL of the relay, if the script does not come from there: "https://relay.example/". */
+  /** The minimum interval between deliveries. Only the latest event of each key is delivered. */
+  every?: "100ms" | "250ms" | "500ms" | "1s" | "2s" | "5s" | "10s" | "30s" | "60s";
+
+  /** The relay's URL, if the script is not loaded from there: "https://relay.example/". */
   relay?: string | URL;
 
   /**
-   * Renews the login. It is called when the relay asks for one, and shortly before the old one ends. If it returns a string, that is sent as
-   * a bearer token; otherwise it has set a cookie.
+   * Renews the login, after a 401 and shortly before expiry. If it returns or resolves to a string,
+   * that is sent as a bearer token. Any other result means that it has set a cookie.
    */
-  login?: () => string | void | Promise<string | void>;
+  login?: () => unknown;
 
-  /** Sends cookies to a relay on another origin, which must name the page's origin in cors.origins. */
+  /** Sends cookies to a relay on another origin, which must list the page's origin in cors.origins. */
   withCredentials?: boolean;
 
-  /** false gives this page a stream of its own, even if another tab follows the same. */
+  /** false gives this page its own stream, even if another tab has the same subscription. */
   share?: boolean;
 }
 
 export interface Following {
-  /** Calls the listener whenever the status changes. The detail says why the relay refuses. */
+  /** Calls the listener whenever the status changes. For "refused", detail is the response body. */
   on(type: "status", listener: (status: Status, detail?: string) => void): this;
 
   /** Calls the listener where events are missing. */
   on(type: "gap", listener: (event: Event<Gap>) => void): this;
 
+  /** Calls the listener when the feed or upstream behind a topic goes down or recovers. */
+  on(type: "freshet.source", listener: (event: Event<Source>) => void): this;
+
   /**
-   * Calls the listener for each event of this type; those without a type have the type "message". The relay's own are "freshet.state" (what
-   * follows replaces what the page knows of the topic) and "freshet.end" (the topic has ended).
+   * Calls the listener for each event of this type; the default type is "message". The relay adds
+   * "freshet.state" (a snapshot follows and replaces what the page knows) and "freshet.end".
    */
   on<Data = any>(type: string, listener: (event: Event<Data>) => void): this;
 
-  /** Ends it. No listener is called any more. */
+  /** Replaces the key filter. Added keys get their current value; the others miss nothing. */
+  setKeys(keys: Iterable<string>): void;
+
+  /**
+   * Returns the latest event of each key of a topic, by default the first. The result is the same
+   * object until something changes. It is maintained with from: "state", keys, or a subscriber.
+   */
+  readonly state: <Data = any>(topic?: string) => State<Data>;
+
+  /**
+   * Calls the listener with state() after any topic's state has changed, at most every 16 ms.
+   * Returns a function that unsubscribes. In React: useSyncExternalStore(f.subscribe, f.state).
+   */
+  readonly subscribe: (listener: (state: State) => void) => () => void;
+
+  /** Ends the subscription. No listener is called afterwards. */
   close(): void;
 }
 
+export interface State<Data = any> extends ReadonlyMap<string, Event<Data>> {
+  /** The relay has lost keys of this topic, so an absent key may have a value. */
+  readonly partial: boolean;
+  /** Values may be out of date: there is no stream, or the topic's source is down. */
+  readonly stale: boolean;
+}
+
 /**
- * "waiting": there is no stream now, and it comes back by itself. "live": there is one. "ended": all topics have ended. "refused": the relay
- * will not give these topics to this reader. The last two are final.
+ * "waiting": disconnected, and retrying. "live": connected. "ended": all topics have ended.
+ * "refused": the relay rejected the request. The last two are final.
  */
 export type Status = "waiting" | "live" | "ended" | "refused";
 
@@ -58,6 +87,8 @@ export interface Event<Data = any> {
   type: string;
   /** Parsed if it is JSON, else a string. */
   data: Data;
+  /** The data as published. Parsing alters numbers such as 1.10 and 18-digit ids. */
+  text: string;
   /** Resumes after this event, with the option "after". */
   id: string;
   key?: string;
@@ -70,4 +101,11 @@ export interface Gap {
   last_event_id: string;
   oldest_id: string;
   reason: "unknown" | "evicted" | "lapped" | "origin";
+}
+
+export interface Source {
+  topic: string;
+  status: "down" | "up";
+  /** An RFC 3339 time. */
+  since: string;
 }

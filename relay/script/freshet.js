@@ -1,13 +1,13 @@
 // Follows topics of a freshet relay in a page. See freshet.d.ts.
 //
-// Tabs that follow the same share one stream: the one that holds a Web Lock reads it, and sends the others each event. When it is closed or
-// frozen, another reads on from its own place. Events are counted, so that each tab takes each of them once.
+// Tabs with the same subscription share a stream. The leader, which holds a Web Lock, broadcasts what
+// it reads. A tab that is at another id reads its own stream until the two meet.
 
 const SILENCE = 45e3; // ms without a byte, after which a connection is dead
-const LONGEST_WAIT = 30e3; // ms between two attempts
-const PATIENCE = 5e3; // ms that tabs wait for the one that reads
-const HISTORY = 1e6; // characters that are kept for new tabs
-const LEAP = 1e9; // behind a gap the count goes on at the next multiple
+const LONGEST_WAIT = 30e3; // ms between attempts
+const PATIENCE = 2e3; // ms between checks of the leader
+const HISTORY = 1e6; // characters kept for new tabs
+const RECENT = 1e3; // of the leader's blocks, kept to meet it
 
 export function follow(topics, options) {
   return new Following([topics].flat(), options);
@@ -15,42 +15,54 @@ export function follow(topics, options) {
 
 class Following {
   #topics;
-  #url;
-  #request;
-  #login;
+  #options;
+  #keys;
+  #added = []; // keys whose state is still to come
+  #id; // of the last block
+  #token;
   #renewed = false; // the login, since the last stream
-  #retry = 2e3; // ms until the next attempt, as the relay says
-  #failures = 0; // in a row
+  #retry = 2e3;
+  #failures = 0;
 
   #events = new EventTarget();
-  #status = "waiting";
-  #over = new AbortController(); // aborted by close
+  #status;
+  #keepsState;
+  #notification;
+  #kept; // what a new tab would get first; null if unknown
+  #size = 0;
 
-  #place; // how far the stream was read: the last id, and the count of each topic's events there
-  #taken; // the count of those that this tab has had
-  #from; // where the stream began
-  #kept = []; // the events since then, for new tabs; null = too many
-  #size = 0; // of these
+  #closed = new AbortController();
+  #suspended = false;
+  #reading; // aborts this tab's own stream
+  #sharing; // leaves the other tabs
+  #broadcast; // set while this tab leads
+  #meet; // switches to the leader's stream if possible
+  #wake; // ends the wait between attempts
 
-  #post = () => {}; // tells the other tabs
-  #wake = () => {}; // ends the wait for the next attempt
+  constructor(topics, options = {}) {
+    const { keys, after } = options;
+    const from = `${options.from || "live"}`;
+    this.#topics = topics.map((name) => ({ name, values: new Map() }));
+    this.#options = { ...options, from };
+    this.#keys = keys && listOf(keys);
+    this.#id = after;
+    this.#keepsState = from === "state" || keys;
+    this.#kept = after || from[0] === "-" ? null : new Map();
+    this.#url(); // throws if invalid
 
-  constructor(topics, { from = "live", every, after, relay = import.meta.url, share = true, login, withCredentials } = {}) {
-    this.#topics = topics;
-    const several = topics.length > 1;
-    this.#url = new URL(several ? "events" : `events/${topics[0]}`, relay);
-    if (several) for (const topic of topics) this.#url.searchParams.append("topic", topic);
-    for (const [name, value] of Object.entries({ from, every, last_event_id: after })) {
-      if (value) this.#url.searchParams.set(name, value);
-    }
-    this.#request = { headers: { Accept: "text/event-stream" }, credentials: withCredentials ? "include" : "same-origin" };
-    this.#login = login;
-    this.#place = { id: after, counts: topics.map(() => 0) };
-    this.#taken = topics.map(() => 0);
-    this.#from = after ? "id" : from;
-    globalThis.addEventListener?.("online", () => this.#wake(), { signal: this.#over.signal });
-    if (share && globalThis.navigator?.locks) this.#share(`freshet ${this.#url}`);
-    else this.#read(this.#over.signal);
+    const suspend = () => {
+      this.#suspended = true;
+      this.#stop();
+      this.#setStatus("waiting");
+    };
+    const resume = () => {
+      if (!this.#suspended) return;
+      this.#suspended = false;
+      this.#start();
+    };
+    const listeners = { freeze: suspend, pagehide: suspend, resume, pageshow: resume, online: () => this.#wake?.() };
+    for (const type in listeners) globalThis.addEventListener?.(type, listeners[type], { capture: true, signal: this.#closed.signal });
+    this.#start();
   }
 
   on(type, listener) {
@@ -58,248 +70,351 @@ class Following {
     return this;
   }
 
+  subscribe = (listener) => {
+    const call = () => listener(this.state());
+    this.#keepsState = true;
+    this.#events.addEventListener("freshet.change", call);
+    return () => this.#events.removeEventListener("freshet.change", call);
+  };
+
+  state = (name) => {
+    const topic = this.#topics.find((topic) => !name || topic.name === name);
+    if (!topic) throw new RangeError(`${name} is not followed`);
+    const stale = !!topic.down || !["live", "ended"].includes(this.#status);
+    return (topic.snapshot ??= Object.assign(new Map(topic.values), { partial: !!topic.partial, stale }));
+  };
+
+  setKeys(keys) {
+    const old = this.#keys;
+    keys = listOf(keys);
+    if (old && encode(old) === encode(keys)) return;
+    const known = old ? old.filter((key) => !this.#added.includes(key)) : this.#keepsState ? ["*"] : [];
+    this.#added = this.#id ? keys.filter((key) => !covers(known, key)) : [];
+    this.#keepsState = this.#keys = keys;
+    if (this.#options.from !== "state") this.#kept = null;
+    this.#topics.forEach((topic, index) => this.#forget(index, keys));
+    this.#stop();
+    this.#start();
+  }
+
   close() {
-    this.#over.abort();
-    this.#wake();
+    this.#closed.abort();
+    this.#stop();
+  }
+
+  #stop() {
+    this.#sharing?.abort();
+    this.#reading?.abort();
+  }
+
+  #start() {
+    this.#sharing?.abort();
+    if (this.#closed.signal.aborted || this.#suspended) return;
+    if ((this.#options.share ?? true) && globalThis.navigator?.locks && !this.#added.length) this.#share();
+    else this.#read();
+  }
+
+  #url(more) {
+    const { relay = import.meta.url, from, every } = this.#options;
+    const names = this.#topics.map(({ name }) => name);
+    const url = new URL(names[1] ? "events" : `events/${encodeURIComponent(names[0]).replaceAll("%2F", "/")}`, relay);
+    if (names[1]) for (const name of names) url.searchParams.append("topic", name);
+    for (const [name, value] of Object.entries({ from, every, ...more })) if (value) url.searchParams.set(name, value);
+    if (this.#keys) url.searchParams.set("keys", encode(this.#keys));
+    return `${url}`.replaceAll("%2C", ",");
   }
 
   #emit(type, ...detail) {
     this.#events.dispatchEvent(new CustomEvent(type, { detail }));
   }
 
+  #changed(topic) {
+    topic.snapshot = null;
+    this.#notification ??= setTimeout(() => {
+      this.#notification = null;
+      if (!this.#closed.signal.aborted || isFinal(this.#status)) this.#emit("freshet.change");
+    }, 16);
+  }
+
   #setStatus(status, detail) {
-    if (this.#over.signal.aborted || status === this.#status) return;
+    if (this.#closed.signal.aborted || !status || status === this.#status) return;
     this.#status = status;
-    if (status === "ended" || status === "refused") this.close();
+    if (isFinal(status)) this.close(); // other tabs find out for themselves
+    this.#broadcast?.();
+    for (const topic of this.#topics) this.#changed(topic);
     this.#emit("status", status, detail);
   }
 
-  // #take delivers an event unless this tab has had it. It returns false if one before it is missing.
-  #take(event) {
-    const { topic, place } = event;
-    const count = place.counts[topic];
-    const taken = this.#taken[topic];
-    if (count > taken + 1 && count < leap(taken)) return false;
-    this.#place = place;
-    if (count > taken) {
-      this.#taken[topic] = count;
-      this.#keep(event);
-      this.#deliver(event);
+  // #forget drops a topic's values, except those of keys.
+  #forget(index, keys = []) {
+    const topic = this.#topics[index];
+    for (const key of topic.values.keys()) {
+      if (covers(keys, key)) continue;
+      topic.values.delete(key);
+      this.#kept?.delete(`${index} ${key}`);
     }
-    return true;
+    this.#changed(topic);
   }
 
-  // #keep keeps what the relay would send a new tab first.
-  #keep(event) {
-    const { topic, type, data, key, remove } = event;
-    if (!this.#kept || this.#from === "live") return;
-    if (this.#from === "state") {
-      const begins = type === "freshet.state";
-      if (!begins && !key) return;
-      this.#kept = this.#kept.filter((old) => old.topic !== topic || (!begins && old.key !== key));
-      if (remove) return;
-    } else if ((this.#size += data.length) > HISTORY) {
-      this.#kept = null;
-      return;
+  #take(blocks, signal) {
+    for (const block of blocks) {
+      if (signal.aborted) return; // by a listener
+      this.#id = block.id ?? this.#id;
+      if ("data" in block) this.#deliver(block);
     }
-    this.#kept.push(event);
   }
 
-  #deliver({ topic, type, data, key, remove, place }) {
-    if (this.#over.signal.aborted) return;
-    if (type === "freshet.gap") type = "gap";
+  #deliver(block) {
+    const { event = "message", data: text, id, key, remove } = block;
+    const index = (this.#topics[1] && parseInt(id)) || 0;
+    const topic = this.#topics[index];
+    let data = text;
     try {
-      data = JSON.parse(data);
-    } catch {} // it is text
-    this.#emit(type, { topic: this.#topics[topic], type, data, id: place.id, key, removed: !!remove });
+      data = JSON.parse(text);
+    } catch {
+      // It is plain text.
+    }
+    const type = event === "freshet.gap" ? "gap" : event;
+    const value = { topic: topic.name, type, data, text, id, key, removed: !!remove };
+    switch (event) {
+      case "freshet.auth":
+        return;
+      case "freshet.open":
+        // A source that is still down is reported again at once.
+        for (const topic of this.#topics) {
+          clearTimeout(topic.recovery);
+          const up = { ...topic.down, data: JSON.stringify({ topic: topic.name, status: "up", since: new Date() }) };
+          if (topic.down) topic.recovery = setTimeout(() => this.#closed.signal.aborted || this.#deliver(up), PATIENCE);
+        }
+        return this.#setStatus("live");
+      case "freshet.keys":
+        topic.adding = false;
+        if (data.partial) [topic.partial, this.#kept] = [true, null];
+        return this.#changed(topic);
+      case "freshet.source":
+        clearTimeout(topic.recovery);
+        if (!topic.down === (data.status === "up")) return;
+        topic.down = data.status === "down" && block;
+        this.#changed(topic);
+        break;
+      case "freshet.end":
+        if (topic.end) return; // every connection repeats it
+        topic.end = block;
+        break;
+      case "freshet.state":
+        topic.partial = data.partial;
+        this.#forget(index);
+      // falls through
+      default:
+        topic.end = null;
+        this.#keep(block, index);
+    }
+    if (key && this.#keepsState) {
+      if (remove) topic.values.delete(key);
+      else topic.values.set(key, value);
+      this.#changed(topic);
+    }
+    this.#emit(type, value);
   }
 
-  // #read reads until signal ends it, the relay refuses, or all topics have ended. It comes back after each interruption.
-  async #read(signal) {
+  #keep(block, index) {
+    const { from } = this.#options;
+    if (!this.#kept || from === "live") return;
+    if (from === "state" && (block.key || block.event === "freshet.state")) {
+      const name = `${index} ${block.key ?? ""}`;
+      this.#kept.delete(name);
+      if (!block.remove) this.#kept.set(name, block);
+    } else if (from === "state" && this.#topics[index].values.size) {
+      return; // without keys, a state can be a feed's snapshot and all that followed
+    } else if (from === "state" || (this.#size += block.data.length + 1) > HISTORY) {
+      this.#kept = null;
+    } else {
+      this.#kept.set(this.#size, block);
+    }
+  }
+
+  // #read starts this tab's own stream, unless it has one, and reconnects after each interruption.
+  async #read() {
+    if (this.#reading?.signal.aborted === false) return;
+    const { signal } = (this.#reading = new AbortController());
     while (!signal.aborted) {
       const attempt = new AbortController();
       signal.onabort = () => attempt.abort();
-      const atOnce = await this.#attempt(attempt).catch(() => false); // the network is gone
+      const atOnce = await this.#attempt(attempt).catch(() => false);
+      attempt.abort();
       if (atOnce || signal.aborted) continue;
-      this.#announce("waiting");
       const longer = Math.min(this.#retry * 2 ** this.#failures, LONGEST_WAIT) * (0.5 + Math.random() / 2);
-      const wait = this.#failures++ ? longer : this.#retry;
+      let timer;
       await new Promise((done) => {
-        this.#wake = done;
-        setTimeout(done, wait);
+        signal.onabort = this.#wake = done;
+        timer = setTimeout(done, this.#failures++ ? longer : this.#retry);
+        this.#setStatus("waiting");
       });
+      clearTimeout(timer);
     }
   }
 
-  // #attempt reads one connection to its end. It returns true if the next may follow at once.
+  // #attempt reads one connection. It returns true if the next may follow at once.
   async #attempt(attempt) {
-    let { id, counts } = this.#place;
-    if (this.#url.searchParams.has("every")) counts = counts.map(leap); // each stream leaves out other events
-    let expired = false;
-    let timer;
+    const { signal } = attempt;
+    const { login, withCredentials } = this.#options;
+    let expired, timer;
+    signal.onabort = () => clearTimeout(timer);
     const hear = () => {
       clearTimeout(timer);
+      signal.throwIfAborted();
       timer = setTimeout(() => attempt.abort(), SILENCE);
     };
-    try {
-      hear();
-      if (id) this.#url.searchParams.set("last_event_id", id);
-      const response = await fetch(this.#url, { ...this.#request, signal: attempt.signal });
-      const { status } = response;
-      if (status === 204) return this.#announce("ended");
-      if (status === 401 && this.#login && !this.#renewed) {
-        await this.#logIn();
-        return (this.#renewed = true);
-      }
-      if (status >= 400 && status < 500 && status !== 408 && status !== 429) return this.#announce("refused", await response.text());
-      if (!response.headers.get("Content-Type")?.startsWith("text/event-stream")) return; // a proxy answers for the relay
-
-      for await (const { retry, event: type = "message", data, ...block } of blocksOf(response.body, hear)) {
-        if (retry) [this.#retry, this.#failures] = [+retry, 0];
-        if (data === undefined) continue;
-        if (type === "freshet.auth") {
-          expired = JSON.parse(data).reason === "expired";
-          if (!expired) this.#logIn().catch(() => {}); // the relay will say that it has expired
-          continue;
+    hear();
+    for (const topic of this.#topics) topic.adding = !topic.end;
+    const headers = { Accept: "text/event-stream" };
+    if (this.#token) headers.Authorization = `Bearer ${this.#token}`;
+    const url = this.#url({ last_event_id: this.#id, added: encode(this.#added) });
+    const response = await fetch(url, { headers, signal, credentials: withCredentials ? "include" : "same-origin" });
+    const { status } = response;
+    if (status === 204) return this.#setStatus("ended");
+    if (status === 401 && login && !this.#renewed) expired = true;
+    else if (status >= 400 && status < 500 && status !== 408 && status !== 429) return this.#setStatus("refused", await response.text());
+    else if (response.headers.get("Content-Type")?.startsWith("text/event-stream")) {
+      for await (const blocks of blocksOf(response.body)) {
+        hear();
+        for (const { retry, event, data } of blocks) {
+          if (retry) [this.#retry, this.#failures] = [+retry, 0];
+          if (event === "freshet.open") this.#renewed = false;
+          if (event === "freshet.auth" && !(expired = JSON.parse(data).reason === "expired")) this.#logIn().catch(() => {});
         }
-        id = block.id;
-        const topic = (this.#topics.length > 1 && parseInt(id)) || 0;
-        counts = [...counts];
-        counts[topic] = countWith(type, counts[topic]);
-        const event = { ...block, topic, type, data, place: { id, counts } };
-        this.#take(event);
-        this.#post({ event });
-        if (type === "freshet.open") {
-          this.#renewed = false;
-          this.#announce("live");
+        if (expired) continue;
+        this.#broadcast?.({ blocks });
+        this.#take(blocks, signal);
+        if (signal.aborted) return;
+        this.#meet?.();
+        if (this.#added.length && !this.#topics.some((topic) => topic.adding)) {
+          this.#added = [];
+          this.#start();
         }
       }
-      if (counts.every((count) => count % 1)) return this.#announce("ended");
-      if (expired && this.#login) {
-        const first = !this.#renewed; // else the login cannot be renewed, and the relay says when to come back
-        await this.#logIn();
-        this.#renewed = true;
-        return first;
-      }
-    } finally {
-      clearTimeout(timer);
+      if (this.#topics.every((topic) => topic.end)) return this.#setStatus("ended");
+    }
+    if (expired && login) {
+      const first = !this.#renewed; // otherwise the relay says when to come back
+      await this.#logIn();
+      this.#renewed = true;
+      return first;
     }
   }
 
   async #logIn() {
-    const token = await this.#login?.();
-    if (token) this.#request.headers.Authorization = `Bearer ${token}`;
+    const token = await this.#options.login?.();
+    if (typeof token !== "string" || !token || token === this.#token) return;
+    this.#token = token;
+    this.#start(); // among the tabs with this token
   }
 
-  // #announce sets the status of all tabs.
-  #announce(status, detail) {
-    this.#post({ status, detail });
-    this.#setStatus(status, detail);
-  }
-
-  // #share has this tab read while it holds the lock, and listen otherwise. If what it hears does not fit, it reads alone.
-  async #share(name) {
+  async #share() {
+    const sharing = (this.#sharing = new AbortController());
+    const { signal } = sharing;
+    const { login, withCredentials, from } = this.#options;
+    const identity = new TextEncoder().encode([this.#url(), !login, !withCredentials, this.#token]);
+    const name = `freshet ${new Uint32Array(await crypto.subtle.digest("SHA-256", identity))}`;
+    if (signal.aborted) return;
     const channel = new BroadcastChannel(name);
-    const me = Math.random();
-    let line; // names the count that the tabs share; undefined = this tab has none yet
-    let turn; // aborted to end this tab's wait for the lock, or its reading
-    let reads = false;
-    let alone = false;
-    let steal = false; // the lock, from a frozen tab
-    let silence = 0; // of that, in PATIENCE
-    const leave = () => {
-      alone = true;
-      turn.abort();
-    };
-    this.#post = (message) => alone || channel.postMessage({ line, ...message });
+    const left = new Promise((done) => (signal.onabort = done));
+    const placeOf = (id) => (this.#topics[1] ? id?.replace(/^\d+\./, "") : id);
+    let leader; // the term of the tab that was heard last
+    let leaderStatus;
+    let recent = []; // its blocks; null while this tab follows it
+    let silence = 0;
+    let turn; // ends the wait for the lock
 
-    channel.onmessage = ({ data }) => {
-      const { hello, to, history, event, status, detail } = data;
-      if (alone) return;
-      if (hello) {
-        if (reads) this.#post(data.line ? {} : { to: hello, history: [this.#place, this.#taken, this.#kept, this.#status] });
-        return;
+    const attach = (blocks) => {
+      recent = null;
+      this.#reading?.abort();
+      this.#setStatus(leaderStatus);
+      this.#take(blocks, signal);
+    };
+    this.#meet = () => {
+      if (!recent || !this.#id || /~(state|gap)/.test(this.#id)) return; // such ids repeat
+      const at = recent.findIndex(({ id }) => placeOf(id) === placeOf(this.#id));
+      if (at >= 0) attach(recent.slice(at + 1));
+    };
+    channel.onmessage = ({ data: { term, id, status, blocks = [], history, isNew } }) => {
+      if (!term) {
+        const kept = from === "live" ? [] : this.#kept?.values();
+        const marks = this.#topics.flatMap(({ down, end }) => [down, end]).filter(Boolean);
+        return this.#broadcast?.(isNew && { history: !!kept && [...kept, ...marks] });
       }
-      silence = 0;
-      if (line) {
-        if (data.line !== line || (event && !this.#take(event))) leave();
-        else if (status) this.#setStatus(status, detail);
-      } else if (to !== me) {
-        this.#post({ hello: me }); // now there is a tab that reads
-      } else if (!history[2]) {
-        leave();
-      } else {
-        line = data.line;
-        [this.#place, this.#taken, this.#kept] = history;
-        this.#setStatus(history[3]);
-        for (const event of this.#kept) {
-          const later = this.#taken[event.topic] - event.place.counts[event.topic];
-          if (!(later >= -this.#from)) this.#deliver(event); // "-10" is the last ten
-        }
+      if (this.#broadcast) return;
+      [silence, leaderStatus] = [0, status];
+      if (term !== leader) [leader, recent] = [term, [{ id }]];
+      if (!recent) attach(blocks);
+      else if (!this.#id && history) attach([...history, { id }]);
+      else {
+        recent = recent.concat(blocks).slice(-RECENT);
+        this.#meet();
+        if (recent && (this.#id || history === false)) this.#read();
+        else if (recent && !blocks.length) ask();
       }
     };
+    const ask = () => channel.postMessage({ isNew: !this.#id });
     const watch = setInterval(() => {
-      if (reads) return;
-      if (!line) leave();
-      else if (++silence === 2) this.#post({ hello: me });
-      else if (silence > 2) {
-        steal = true;
-        turn.abort();
-      }
+      if (this.#broadcast) return;
+      if (++silence > 3) turn.abort(); // the leader hangs
+      else if (silence > 1 || !this.#id) ask();
     }, PATIENCE);
-    this.#over.signal.addEventListener("abort", () => turn.abort());
+    signal.addEventListener("abort", () => {
+      this.#broadcast = this.#meet = null;
+      clearInterval(watch);
+      channel.close();
+      turn.abort();
+    });
+    const lead = () => {
+      if (signal.aborted) return;
+      const term = 1 + Math.random();
+      [leader, recent, silence] = [term, [], 0];
+      this.#broadcast = (more) => channel.postMessage({ term, id: this.#id, status: this.#status, ...more });
+      this.#broadcast();
+      this.#read();
+      return left;
+    };
 
-    this.#post({ hello: me });
-    while (!alone && !this.#over.signal.aborted) {
+    ask();
+    while (!signal.aborted) {
       turn = new AbortController();
-      const { signal } = turn;
-      const read = () => {
-        line ??= me;
-        reads = true;
-        steal = false;
-        return this.#read(signal);
-      };
-      await navigator.locks.request(name, steal ? { steal } : { signal }, read).catch((error) => {
-        if (error.name !== "AbortError") alone = true; // this page may not have locks
+      await navigator.locks.request(name, silence > 3 ? { steal: true } : { signal: turn.signal }, lead).catch((error) => {
+        if (signal.aborted) return;
+        this.#broadcast = null;
+        if (error.name === "AbortError") return;
+        sharing.abort(); // this page may not use locks
+        this.#read();
       });
-      turn.abort(); // a tab whose lock was stolen still reads
-      reads = false;
     }
-    clearInterval(watch);
-    channel.close();
-    alone = true;
-    this.#read(this.#over.signal);
   }
 }
 
-// countWith returns how many events a topic has with one more of this type.
-function countWith(type, count) {
-  if (type === "freshet.open") return count;
-  if (type === "freshet.end") return Math.floor(count) + 0.5; // it comes again with each connection
-  if (type === "freshet.gap" || type === "freshet.state") return leap(count);
-  return Math.floor(count) + 1;
-}
+const isFinal = (status) => status === "ended" || status === "refused";
+const listOf = (keys) => [...new Set(typeof keys === "string" ? [keys] : keys)].map(String).sort();
+const encode = (keys) => keys.map((key) => key.replace(/[\\,]|\*(?!$)/g, "\\$&")).join();
+const covers = (keys, key) => keys.some((k) => k === key || (k.endsWith("*") && key.startsWith(k.slice(0, -1))));
 
-const leap = (count) => (Math.floor(count / LEAP) + 1) * LEAP;
-
-// blocksOf yields each block as an object of its fields, and a retry at once. The relay writes every line as "field: value".
-async function* blocksOf(body, hear) {
+// blocksOf yields the blocks of each chunk as objects of their fields. A retry is a block of its own.
+async function* blocksOf(body) {
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   let block = {};
   for (let part; !(part = await reader.read()).done; ) {
-    hear();
     const lines = (rest + part.value).split("\n");
+    const blocks = [];
     rest = lines.pop();
     for (const line of lines) {
       const [, field, value] = /^(\w*):? ?(.*)/s.exec(line);
-      if (field === "retry") yield { retry: value };
+      if (field === "retry") blocks.push({ retry: value });
       else if (field === "data" && "data" in block) block.data += `\n${value}`;
       else if (field) block[field] = value;
       else if (!line) {
-        yield block;
+        blocks.push(block);
         block = {};
       }
     }
+    yield blocks;
   }
 }
