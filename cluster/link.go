@@ -54,6 +54,7 @@ type wire struct {
 	flush          func() error
 	close          func()          // ends reads and writes that block
 	reset          func()          // breaks the connection, even if the peer reads nothing; nil: use close
+	protocol       uint8           // negotiated version
 	compress       bool            // both sides support it
 	compressors    *compressorPool // nil: compress without memory
 	traffic        *traffic
@@ -134,7 +135,10 @@ func newLink(peer string, w wire) *link {
 
 // send queues a message and never blocks. It is not called concurrently. If too much is queued, the link ends.
 func (l *link) send(m agree.Message) {
-	text := agree.AppendMessage(l.text[:0], m) // without mu: a long message takes a while, and pings must go out
+	text := agree.AppendMessageFor(l.text[:0], m, l.wire.protocol) // without mu: a long message takes a while, and pings must go out
+	if len(text) == 0 {
+		return
+	}
 	l.mu.Lock()
 	if l.closed != nil {
 		l.mu.Unlock()
@@ -340,6 +344,9 @@ func (l *link) read(receive func(agree.Message)) error {
 			continue
 		}
 		m, err := agree.ParseMessage(b, l.skew())
+		if errors.Is(err, agree.ErrUnknownKind) && l.wire.protocol >= agree.Protocol2 {
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf("link: %w", err)
 		}

@@ -19,9 +19,6 @@ import (
 	"freshet/cluster/agree"
 )
 
-// Protocol is the version of the messages between relays. Relays link only to relays of the same version.
-const Protocol = 1
-
 // Links keeps a link to every relay in view. Of two relays, the one whose name sorts first dials.
 type Links struct {
 	name         string
@@ -83,11 +80,12 @@ func (ls *Links) silentFor(name string, now time.Time) time.Duration {
 
 // Headers of both sides of a link.
 const (
-	headerRelay    = "Freshet-Relay"
-	headerProcess  = "Freshet-Process"
-	headerProtocol = "Freshet-Protocol"
-	headerDeflate  = "Freshet-Deflate" // 1: compressed, see link_deflate.go
-	linkPath       = "/link"
+	headerRelay       = "Freshet-Relay"
+	headerProcess     = "Freshet-Process"
+	headerProtocol    = "Freshet-Protocol"     // the oldest version that the sender speaks
+	headerMaxProtocol = "Freshet-Max-Protocol" // the newest
+	headerDeflate     = "Freshet-Deflate"      // 1: compressed, see link_deflate.go
+	linkPath          = "/link"
 )
 
 // run serves the listener until ctx ends.
@@ -367,7 +365,12 @@ func (ls *Links) connect(ctx context.Context, name, address string) error {
 	if got := res.Header.Get(headerRelay); got != name {
 		return fmt.Errorf("the relay at this address is %q, not %q", got, name)
 	}
+	protocol, err := supportedProtocols.negotiate(protocolsOf(res.Header))
+	if err != nil {
+		return err
+	}
 	return ls.runLink(ctx, name, wire{
+		protocol: protocol,
 		Reader:   res.Body,
 		Writer:   out,
 		flush:    func() error { return nil },
@@ -430,7 +433,7 @@ func (ls *Links) setHeaders(h http.Header, deflate bool) {
 	}
 	h.Set(headerRelay, ls.name)
 	h.Set(headerProcess, strconv.FormatUint(ls.process, 36))
-	h.Set(headerProtocol, strconv.Itoa(Protocol))
+	supportedProtocols.setHeaders(h)
 }
 
 func acceptsDeflate(h http.Header) bool { return h.Get(headerDeflate) == "1" }
@@ -449,12 +452,14 @@ func (ls *Links) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case name == "" || name == ls.name:
 		http.Error(w, headerRelay+" must be the name of another relay", http.StatusBadRequest)
 		return
-	case r.Header.Get(headerProtocol) != strconv.Itoa(Protocol):
-		http.Error(w, fmt.Sprintf("%s must be %d", headerProtocol, Protocol), http.StatusHTTPVersionNotSupported)
-		return
 	}
 	if id := ls.identity; id != nil && id.derived && r.TLS.PeerCertificates[0].Subject.CommonName != name {
 		http.Error(w, fmt.Sprintf("the certificate is not that of relay %q", name), http.StatusForbidden)
+		return
+	}
+	protocol, err := supportedProtocols.negotiate(protocolsOf(r.Header))
+	if err != nil {
+		http.Error(w, fmt.Sprintf("%s must be %v", headerProtocol, supportedProtocols), http.StatusHTTPVersionNotSupported)
 		return
 	}
 	ls.handlers.Add(1)
@@ -467,6 +472,7 @@ func (ls *Links) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	now := time.Unix(1, 0)
 	ls.runLink(r.Context(), name, wire{
+		protocol: protocol,
 		Reader:   r.Body,
 		Writer:   w,
 		flush:    rc.Flush,

@@ -22,7 +22,8 @@ type Member struct {
 	agree.Member
 	Link     string // address of its links listener
 	Gossip   string // address for gossip
-	Protocol uint8  // version of the links' messages
+	Protocol uint8  // the oldest version of the link protocol that it speaks
+	Version  string // of its program; empty: not announced
 	settings uint64 // see Node.Settings
 }
 
@@ -39,6 +40,9 @@ type Members struct {
 	Protocol  uint8
 	Log       *slog.Logger // nil: discard
 	Network   Network      // nil: the real one
+
+	maxProtocol uint8  // 0: only Protocol
+	version     string // see Node.Version
 
 	onJoinFailed func(attempts int) // called with the number of failed attempts at addresses of Join; nil: none
 	onRefused    func(netip.Addr)   // called when a connection was closed before its peer had authenticated; nil: none

@@ -22,19 +22,24 @@ type metadata struct {
 	region   string
 	link     string // address; an empty or unspecified host means the relay's gossip address
 	settings uint64 // see Node.Settings; 0: unknown
+
+	// Since version 2.
+	maxProtocol uint8  // 0: the metadata has version 1
+	version     string // of the program
 }
 
 const metadataVersion = 1
 
 const (
 	maxMetadata = memberlist.MetaMaxSize // 512
+	maxVersion  = 64                     // bytes of the program's version
 	maxName     = 128                    // bytes of a relay's or a region's name; every gossip packet has the relay's name
 )
 
 func (m *Members) metadata() metadata {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return metadata{m.Protocol, m.Role, m.state, m.Region, m.linkAddress, m.settings}
+	return metadata{m.Protocol, m.Role, m.state, m.Region, m.linkAddress, m.settings, m.maxProtocol, m.version[:min(len(m.version), maxVersion)]}
 }
 
 // check returns an error if gossip cannot carry what this relay says of itself.
@@ -60,13 +65,20 @@ func (m *Members) check() error {
 }
 
 func (d metadata) append(b []byte) []byte {
-	b = append(b, metadataVersion, d.protocol, uint8(d.role), uint8(d.state))
+	version := uint8(metadataVersion)
+	if d.maxProtocol != 0 {
+		version = 2
+	}
+	b = append(b, version, d.protocol, uint8(d.role), uint8(d.state))
 	for _, s := range [...]string{d.region, d.link} {
 		b = binary.AppendUvarint(b, uint64(len(s)))
 		b = append(b, s...)
 	}
-	if d.settings != 0 {
+	if d.settings != 0 || version >= 2 {
 		b = binary.BigEndian.AppendUint64(b, d.settings)
+	}
+	if version >= 2 {
+		b = append(append(b, d.maxProtocol, uint8(len(d.version))), d.version...)
 	}
 	return b
 }
@@ -78,6 +90,7 @@ func parseMetadata(b []byte) (metadata, error) {
 		return metadata{}, errMetadata
 	}
 	d := metadata{protocol: b[1], role: agree.Role(b[2]), state: agree.State(b[3])}
+	version := b[0]
 	b = b[4:]
 	for _, s := range [...]*string{&d.region, &d.link} {
 		n, size := binary.Uvarint(b)
@@ -89,6 +102,12 @@ func parseMetadata(b []byte) (metadata, error) {
 	}
 	if len(b) >= 8 { // missing in earlier versions
 		d.settings = binary.BigEndian.Uint64(b)
+	}
+	if version >= 2 {
+		if len(b) < 10 || b[8] == 0 || int(b[9]) > len(b)-10 {
+			return metadata{}, errMetadata
+		}
+		d.maxProtocol, d.version = b[8], string(b[10:][:b[9]])
 	}
 	return d, nil
 }
@@ -102,9 +121,10 @@ func (d metadata) member(name string, addr net.IP) Member {
 		}
 	}
 	return Member{
-		Member:   agree.Member{Name: name, Region: d.region, Role: d.role, State: d.state},
+		Member:   agree.Member{Name: name, Region: d.region, Role: d.role, State: d.state, MaxProtocol: max(d.protocol, d.maxProtocol)},
 		Link:     link,
 		Protocol: d.protocol,
+		Version:  d.version,
 		settings: d.settings,
 	}
 }

@@ -44,6 +44,7 @@ type Node struct {
 	Sources     Sources      // nil: no topic is pulled for its subscribers
 	Answers     Answers      // nil: none
 	Settings    uint64       // hash of the settings that should be the same at all relays; a difference is reported; 0: not compared
+	Version     string       // of this program, shown by Status at every relay; up to 64 bytes
 	Log         *slog.Logger // nil: discard
 	Metrics     prometheus.Registerer
 	Network     Network // nil: the real one
@@ -65,14 +66,15 @@ type Node struct {
 	members       *Members
 	links         *Links
 	metrics       *metrics
-	process       uint64                // random, see Links
-	inputs        chan func()           // calls of the protocol, for the loop
-	wakeup        chan struct{}         // capacity 1: the loop must look at queued, or at wakeAt
-	ended         chan struct{}         // closed when the loop has ended, and takes no more inputs
-	started       chan struct{}         // closed when the loop takes inputs
-	joined        chan struct{}         // closed when this relay is ready
-	notReady      atomic.Pointer[error] // why it is not ready yet
-	keyCount      atomic.Int64          // publish keys that are remembered
+	process       uint64                   // random, see Links
+	inputs        chan func()              // calls of the protocol, for the loop
+	wakeup        chan struct{}            // capacity 1: the loop must look at queued, or at wakeAt
+	ended         chan struct{}            // closed when the loop has ended, and takes no more inputs
+	started       chan struct{}            // closed when the loop takes inputs
+	joined        chan struct{}            // closed when this relay is ready
+	notReady      atomic.Pointer[error]    // why it is not ready yet
+	keyCount      atomic.Int64             // publish keys that are remembered
+	outdated      atomic.Pointer[[]string] // see Outdated
 	historyWriter historyWriter
 
 	// mu guards queued: calls of the protocol by callers that must not wait, in order.
@@ -165,7 +167,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.members = &Members{
 		settings: n.Settings,
 		Name:     n.Name, Cluster: n.Cluster, Gossip: n.Gossip, Advertise: n.Advertise, Join: n.Join, Keys: n.Keys, Region: n.Region, Role: n.Role,
-		Protocol: Protocol, Log: n.Log, Network: n.Network,
+		Protocol: Protocol, maxProtocol: supportedProtocols.max, version: n.Version, Log: n.Log, Network: n.Network,
 		onJoinFailed: func(attempts int) { n.metrics.unjoined.Add(float64(attempts)) },
 		onRefused:    n.countRefused("gossip"),
 	}
@@ -182,8 +184,10 @@ func (n *Node) openLinks(ctx context.Context, identity *linkIdentity) {
 		name: n.Name, identity: identity, process: n.process, log: n.Log, uncompressed: n.uncompressed, dial: n.Network.Dial, clock: n.clock, peers: map[string]*peer{}, records: map[string]*peerRecord{},
 		onUp: func(peer string) {
 			n.metrics.links.Inc()
+			protocol := n.links.protocol(peer)
 			n.post(func() {
 				n.roster.linkUp(peer)
+				n.relay.Negotiated(peer, protocol)
 				n.relay.LinkUp(n.now, peer)
 			})
 		},

@@ -8,7 +8,7 @@ import (
 
 // stayAlone makes this relay a cluster of one. It owns every topic and is ready at once.
 func (n *Node) stayAlone() {
-	self := Member{Member: agree.Member{Name: n.Name, State: agree.Ready}}
+	self := Member{Member: agree.Member{Name: n.Name, State: agree.Ready}, Version: n.Version}
 	n.members = &Members{Name: n.Name, state: agree.Ready, alive: map[string]Member{n.Name: self}}
 	n.links = &Links{}
 	n.changes.log = slog.New(slog.DiscardHandler) // its topics need no standby

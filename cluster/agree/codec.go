@@ -1,17 +1,27 @@
 package agree
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"reflect"
+	"sync"
 	"time"
 )
 
-// On the wire a message is one byte for its kind, and then its fields in order: numbers as varints, strings and lists after their length. New
-// fields are only added at the end, with a new protocol version.
+// On the wire a message is one byte for its kind, and then its positional fields in order: numbers
+// as varints, strings and lists after their length. If it has optional fields (codec_optional.go),
+// the kind has extendedBit, and the extension follows, then its length in four bytes, big endian.
+const (
+	extendedBit       = 0x80
+	lastProtocol1Kind = 35
+)
 
 // ErrMessage is the error for bytes that are not a message.
 var ErrMessage = errors.New("not a message")
+
+// ErrUnknownKind is the ErrMessage for a kind that a later release may have added.
+var ErrUnknownKind = fmt.Errorf("%w: unknown kind", ErrMessage)
 
 // messages has the fields of each kind, in one list for writing and reading. The numbers never change.
 var messages = [...]message{
@@ -97,25 +107,82 @@ var kinds = func() map[reflect.Type]uint8 {
 	return k
 }()
 
-// AppendMessage appends the wire form of m to dst.
-func AppendMessage(dst []byte, m Message) []byte {
+// AppendMessage appends the wire form of m to dst, with its optional fields.
+func AppendMessage(dst []byte, m Message) []byte { return AppendMessageFor(dst, m, Protocol2) }
+
+// AppendMessageFor appends m as a version of the protocol has it. For Protocol1 it leaves out the
+// optional fields, and appends nothing if the kind was added later.
+func AppendMessageFor(dst []byte, m Message, protocol uint8) []byte {
+	b, end := encode(dst, m)
+	switch {
+	case protocol == Protocol1 && b[len(dst)] > lastProtocol1Kind:
+		return dst
+	case protocol == Protocol1 || end == len(b):
+		return b[:end]
+	}
+	return markExtended(b, len(dst), end)
+}
+
+// AppendSplit appends the positional form of m to dst, and returns its optional fields separately.
+func AppendSplit(dst []byte, m Message) (positional, extension []byte) {
+	b, end := encode(dst, m)
+	return b[:end:end], b[end:]
+}
+
+var encoders = sync.Pool{New: func() any { return new(coder) }}
+
+// encode appends the positional form of m, which ends at end, and then its extension.
+func encode(dst []byte, m Message) (b []byte, end int) {
 	kind, known := kinds[reflect.TypeOf(m)]
 	if !known {
 		panic(fmt.Sprintf("agree: no code for %T", m))
 	}
-	c := &coder{buf: append(dst, kind)}
+	c := encoders.Get().(*coder)
+	c.buf = append(dst, kind)
 	messages[kind].code(c, m)
-	return c.buf
+	b, end = c.appendExtension(c.buf), len(c.buf)
+	clear(c.columns)
+	*c = coder{columns: c.columns[:0]}
+	encoders.Put(c)
+	return b, end
+}
+
+// markExtended completes the message at b[start:], whose extension is b[end:].
+func markExtended(b []byte, start, end int) []byte {
+	b[start] |= extendedBit
+	return binary.BigEndian.AppendUint32(b, uint32(len(b)-end))
 }
 
 // ParseMessage reads a message, which must be all of b. Bodies of entries are slices of b. The sender's clock is ahead of this relay's by
 // ahead: times in the message are changed by that, so that another relay's clock does not decide what is old here.
 func ParseMessage(b []byte, ahead time.Duration) (Message, error) {
-	if len(b) == 0 || int(b[0]) >= len(messages) || messages[b[0]].code == nil {
-		return nil, fmt.Errorf("%w: unknown kind", ErrMessage)
+	if len(b) == 0 || b[0]&extendedBit == 0 {
+		return decode(b, nil, ahead)
+	}
+	end := len(b) - 4
+	if end < 1 || uint64(binary.BigEndian.Uint32(b[end:])) >= uint64(end) {
+		return nil, fmt.Errorf("%w: length of the extension", ErrMessage)
+	}
+	start := end - int(binary.BigEndian.Uint32(b[end:]))
+	return decode(b[:start], b[start:end], ahead)
+}
+
+// ParseSplit reads the results of AppendSplit. Without the extension, optional fields are zero.
+func ParseSplit(positional, extension []byte) (Message, error) {
+	return decode(positional, extension, 0)
+}
+
+func decode(b, extension []byte, ahead time.Duration) (Message, error) {
+	if len(b) == 0 {
+		return nil, fmt.Errorf("%w: no bytes", ErrMessage)
+	}
+	kind := int(b[0] &^ extendedBit)
+	if kind >= len(messages) || messages[kind].code == nil {
+		return nil, ErrUnknownKind
 	}
 	c := &coder{buf: b, at: 1, reading: true, ahead: ahead.Milliseconds()}
-	m := messages[b[0]].code(c, nil)
+	c.readExtension(extension)
+	m := messages[kind].code(c, nil)
 	if c.err == nil && c.at != len(b) {
 		c.err = fmt.Errorf("%w: %d bytes too many", ErrMessage, len(b)-c.at)
 	}

@@ -13,6 +13,8 @@ type coder struct {
 	reading bool
 	ahead   int64 // by how much the sender's clock is ahead, in milliseconds
 	err     error // the first error; what is read after it is meaningless
+
+	columns []column // optional fields
 }
 
 func (c *coder) fail(what string) {

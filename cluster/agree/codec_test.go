@@ -90,6 +90,12 @@ func FuzzParseMessage(f *testing.F) {
 		if err != nil {
 			return
 		}
+		if b[0]&extendedBit != 0 { // unknown fields are dropped, so only the second pass is exact
+			b = AppendMessage(nil, m)
+			if m, err = ParseMessage(b, 0); err != nil {
+				t.Fatalf("%x: %v", b, err)
+			}
+		}
 		if again := AppendMessage(nil, m); !bytes.Equal(again, b) {
 			t.Errorf("%x reads as %+v, which is %x", b, m, again)
 		}

@@ -73,7 +73,7 @@ func (r *Relay) makeDetours() {
 			}
 			p.retry = r.now.Add(2 * r.cfg.Pause)
 			for _, by := range r.carriers(p) {
-				r.send(by, Pass{r.cfg.Name, m.Name, p.asking, probeTime, AppendMessage(nil, Hello{})})
+				r.send(by, Pass{r.cfg.Name, m.Name, p.asking, probeTime, helloFor(p)})
 			}
 		}
 		if r.detourDue.IsZero() || p.retry.Before(r.detourDue) {
@@ -101,7 +101,11 @@ func (r *Relay) carriers(p *peer) []string {
 // send sends a message on the link to a relay, or on the detour.
 func (r *Relay) send(to string, m Message) {
 	if p := r.peers[to]; p != nil && p.link != linkUp && p.via != "" {
-		to, m = p.via, Pass{r.cfg.Name, to, p.route, probeTime, AppendMessage(nil, m)}
+		body := AppendMessageFor(nil, m, p.protocol())
+		if len(body) == 0 {
+			return
+		}
+		to, m = p.via, Pass{r.cfg.Name, to, p.route, probeTime, body}
 	}
 	r.out.Messages = append(r.out.Messages, Envelope{to, m})
 }
@@ -140,6 +144,7 @@ func (r *Relay) onPass(by string, m Pass) {
 		return
 	}
 	p.via, p.route, p.asking, p.since = by, m.Route, 0, r.now
+	p.negotiated = helloProtocol(m.Body)
 	r.resetLink(m.From)
 }
 

@@ -22,6 +22,8 @@ type peer struct {
 	since    instant // when it became active, or this connection began
 	link     linkState
 	detour
+
+	negotiated uint8 // protocol version of the link or detour; 0: unknown
 }
 
 type linkState uint8

@@ -33,6 +33,8 @@ type Member struct {
 	Region string
 	Role   Role
 	State  State
+
+	MaxProtocol uint8 // the newest version that it speaks; 0: the same as this relay
 }
 
 // Order lists the relays that may own a topic; the first one should. Regions are sorted by rendezvous hashing, then the relays in each
