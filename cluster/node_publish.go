@@ -48,7 +48,7 @@ func refusal(topic string, o agree.Outcome) error {
 	case agree.IDTaken:
 		return &Refusal{Status: http.StatusConflict, Reason: "another event was published under the same id", field: "id"}
 	case agree.Ended:
-		return &Refusal{Status: http.StatusGone, Reason: fmt.Sprintf("the topic %s has ended", topic)}
+		return &Refusal{Status: http.StatusGone, Reason: fmt.Sprintf("the topic %s has ended", sse.TopicOfLog(topic))}
 	case agree.Stale:
 		return ErrStale
 	case agree.Full:

@@ -210,7 +210,7 @@ func (p *Publisher) request(ctx context.Context, method, url string, body io.Rea
 }
 
 func eventURL(base, topic string, query url.Values) string {
-	text := base + "/events/" + topic
+	text := base + "/events/" + sse.EscapeTopic(topic)
 	if len(query) > 0 {
 		text += "?" + query.Encode()
 	}

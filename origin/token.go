@@ -78,5 +78,5 @@ func (t Token) Link(relay, topic, secret string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return strings.TrimRight(relay, "/") + "/events/" + topic + "?access_token=" + token, nil
+	return strings.TrimRight(relay, "/") + "/events/" + sse.EscapeTopic(topic) + "?access_token=" + token, nil
 }

@@ -20,7 +20,7 @@ type Receipt struct {
 
 // commit commits the events. The arguments are those of Logs.Commit.
 func (r *Relay) commit(ctx context.Context, topic, key string, number uint64, events ...ringbuf.Entry) (Receipt, error) {
-	id, count, fresh, err := r.config.Logs.Commit(ctx, topic, key, number, events)
+	id, count, fresh, err := r.config.Logs.Commit(ctx, sse.LogName(topic), key, number, events)
 	if err != nil {
 		return Receipt{}, r.explain(err, key)
 	}
@@ -78,5 +78,5 @@ func (r *Relay) end(ctx context.Context, topic string, how func(context.Context,
 	if _, err := sse.ParsePublishedTopic(topic); err != nil {
 		return fieldProblem(err)
 	}
-	return r.explain(how(ctx, topic), "")
+	return r.explain(how(ctx, sse.LogName(topic)), "")
 }

@@ -102,10 +102,8 @@ const maxTopics = 32
 // requestTopics returns the topic in the path of the request. If the path is /events, it returns the topics in the
 // query.
 func requestTopics(req *http.Request, query url.Values) ([]string, *Problem) {
-	// A topic with two spellings would get around the access rules of a proxy. RawPath is set if the path escapes a
-	// character without need.
-	if strings.Contains(req.URL.RawPath, "%") {
-		return nil, badField("topic", "the path has a percent sign; write a topic as it is, with letters, digits and ._~- in segments joined by /")
+	if problem := checkEscapes(req.URL); problem != nil {
+		return nil, problem
 	}
 	name := strings.TrimPrefix(req.URL.Path, "/events")
 	names := query["topic"]
@@ -131,6 +129,21 @@ func requestTopics(req *http.Request, query url.Values) ([]string, *Problem) {
 		names[i] = strings.Clone(name) // otherwise the topic would keep the whole request line in memory
 	}
 	return names, nil
+}
+
+// checkEscapes refuses a path that percent-encodes a slash or a character of a plain topic: that
+// second spelling would bypass the access rules of a proxy.
+func checkEscapes(u *url.URL) *Problem {
+	path := u.RawPath // empty if the path has the default encoding, which escapes none of them
+	for i := 0; i+2 < len(path); i++ {
+		if path[i] != '%' {
+			continue
+		}
+		if c, err := url.PathUnescape(path[i : i+3]); err == nil && sse.PlainTopic(c) {
+			return badField("topic", "the path has a percent sign in %s; write ASCII letters, digits and ._~-/ unencoded", path[i:i+3])
+		}
+	}
+	return nil
 }
 
 // requestQuery returns the request's query. It refuses an invalid one, since a topic or an id in it could be lost

@@ -58,7 +58,7 @@ func defineTail(flags *flag.FlagSet) cli.Action {
 		}
 		defer client.CloseIdleConnections()
 
-		follow := newSubscription(client, relays[0]+"/events/"+topic)
+		follow := newSubscription(client, relays[0]+"/events/"+sse.EscapeTopic(topic))
 		follow.from, follow.lastID, follow.idle, follow.token = *from, *after, *idle, relay.Token(t)
 		printer := &eventPrinter{out: bufio.NewWriter(t.Stdout), json: *asJSON, left: *count}
 		follow.event = func(e sse.Event) error {

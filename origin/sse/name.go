@@ -3,6 +3,7 @@ package sse
 import (
 	"fmt"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -31,8 +32,8 @@ func UsableID(id string) bool {
 func ValidTopic(s string) bool { return topicFault(s) == "" }
 
 // ParseTopic returns s if it is the name of a topic, else a *FieldError. A topic has 1 to
-// 256 bytes: segments of letters, digits and "._~-", joined by "/". No segment is empty,
-// "." or "..".
+// 256 bytes: segments of TopicRune characters, joined by "/". No segment is empty, "." or "..".
+// Names are compared byte for byte, without case folding or Unicode normalization.
 func ParseTopic(s string) (string, error) {
 	if fault := topicFault(s); fault != "" {
 		return "", &FieldError{Field: "topic", Reason: fault}
@@ -61,9 +62,18 @@ func topicFault(s string) string {
 	start := 0
 	for i := 0; i <= len(s); i++ {
 		if i < len(s) && s[i] != '/' {
-			if !topicByte[s[i]] {
-				return fmt.Sprintf("has the byte %q at %d; allowed are letters, digits and ._~- in segments joined by /", s[i:i+1], i)
+			if topicByte[s[i]] {
+				continue
 			}
+			r, size := utf8.DecodeRuneInString(s[i:])
+			if !TopicRune(r) {
+				what := "byte"
+				if size > 1 {
+					what = "character"
+				}
+				return fmt.Sprintf("has the %s %q at %d; allowed are letters, digits and ._~-%s in segments joined by /", what, s[i:i+size], i, topicSymbols)
+			}
+			i += size - 1
 			continue
 		}
 		switch s[start:i] {
@@ -75,6 +85,18 @@ func topicFault(s string) string {
 		start = i + 1
 	}
 	return ""
+}
+
+// topicSymbols are the ASCII characters that a topic may have beyond those of a PlainTopic.
+const topicSymbols = ":@=!^&+$|"
+
+// TopicRune reports whether a segment of a topic may have r: a Unicode letter, mark or decimal
+// digit, or one of "._~-:@=!^&+$|".
+func TopicRune(r rune) bool {
+	if r >= 0 && r < utf8.RuneSelf {
+		return topicByte[r] || strings.ContainsRune(topicSymbols, r)
+	}
+	return unicode.In(r, unicode.L, unicode.M, unicode.Nd)
 }
 
 var topicByte = func() (ok [256]bool) {

@@ -209,7 +209,7 @@ func (r *reading) continueAfter(ctx context.Context, id string) {
 		cursor ringbuf.Cursor
 	}
 	found, unknown := make(chan place, 1), place{r.log, r.cursor}
-	r.topic.set.config.Logs.Resume(r.topic.name, id, func(route ringbuf.Route) {
+	r.topic.set.config.Logs.Resume(r.topic.logName(), id, func(route ringbuf.Route) {
 		if route.Found == ringbuf.Known {
 			found <- place{r.topic.log.Load(), ringbuf.CursorAfter(route.After)}
 		} else {

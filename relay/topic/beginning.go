@@ -35,7 +35,7 @@ func (t *topic) findBeginning(from Start, at *atomic.Pointer[beginning], found f
 			b.resume(t, place, known)
 			break
 		}
-		t.set.config.Logs.Resume(t.name, from.After, func(r ringbuf.Route) {
+		t.set.config.Logs.Resume(t.logName(), from.After, func(r ringbuf.Route) {
 			b := beginning{log: t.log.Load()}
 			b.follow(t, r)
 			if at.CompareAndSwap(nil, &b) {

@@ -3,6 +3,7 @@ package topic
 import (
 	"time"
 
+	"freshet/origin/sse"
 	"freshet/ringbuf"
 )
 
@@ -11,6 +12,8 @@ import (
 //
 //	Set ── Open, Close, Resume, Trim ──▶ Logs
 //	Set ◀── LogOpened, LogGrew, LogTrimmed, LogReplaced, LogMerged, LogEnded, LogForgotten ── Logs
+//
+// In both directions a topic goes by the name of its log, see sse.LogName.
 //
 // The Set holds locks when it calls Open, Close and Trim, so these must not block.
 type Logs interface {
@@ -27,6 +30,9 @@ type Logs interface {
 	// LogTrimmed follows.
 	Trim(topic string, upTo uint64)
 }
+
+// logName returns the name by which Logs knows the topic.
+func (t *topic) logName() string { return sse.LogName(t.name) }
 
 // LogOpened is called when a topic's log is complete here. From now on its subscribers are served.
 func (s *Set) LogOpened(name string, ring *ringbuf.Ring) {

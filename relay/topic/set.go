@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"freshet/origin/sse"
 	"freshet/relay/clients"
 	"freshet/ringbuf"
 )
@@ -199,7 +200,8 @@ func (s *Set) release(t *topic) {
 
 // keep finds or creates a topic whose log Config.Logs keeps here. Config.Logs counts as one user until unkeep, and
 // limits how many such topics there are.
-func (s *Set) keep(name string) *topic {
+func (s *Set) keep(log string) *topic {
+	name := sse.TopicOfLog(log)
 	sh := s.shard(name)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -217,7 +219,8 @@ func (s *Set) keep(name string) *topic {
 }
 
 // kept returns a topic whose log Config.Logs keeps here, or nil.
-func (s *Set) kept(name string) *topic {
+func (s *Set) kept(log string) *topic {
+	name := sse.TopicOfLog(log)
 	sh := s.shard(name)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -105,7 +105,7 @@ func (t *topic) evictHalf() {
 	evicted, head := max(ring.Oldest().Seq(), t.trimmed), ring.Head().Seq
 	if size < little || evicted >= head {
 		t.trimmed = head
-		t.set.config.Logs.Trim(t.name, ringbuf.Everything)
+		t.set.config.Logs.Trim(t.logName(), ringbuf.Everything)
 		t.count(0)
 	} else {
 		t.trim(ring, head-(head-evicted)/2)
@@ -117,7 +117,7 @@ func (t *topic) evictHalf() {
 func (t *topic) trim(ring *ringbuf.Ring, upTo uint64) {
 	if upTo > max(ring.Oldest().Seq(), t.trimmed) {
 		t.trimmed = upTo
-		t.set.config.Logs.Trim(t.name, upTo)
+		t.set.config.Logs.Trim(t.logName(), upTo)
 	}
 }
 

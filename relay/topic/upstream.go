@@ -80,7 +80,7 @@ func (t *topic) join(client netip.Addr, lastEventID string) *following {
 	defer a.mu.Unlock()
 	a.present++
 	if a.present == 1 {
-		t.set.config.Logs.Open(t.name)
+		t.set.config.Logs.Open(t.logName())
 	}
 	return t.followUpstream(client, lastEventID)
 }
@@ -130,7 +130,7 @@ func (t *topic) leave() {
 		return
 	}
 	a.fanouts, a.paces = nil, nil
-	t.set.config.Logs.Close(t.name)
+	t.set.config.Logs.Close(t.logName())
 	if f := a.follow; f != nil {
 		f.canceled = true
 		f.cancel()

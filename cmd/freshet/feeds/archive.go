@@ -55,7 +55,7 @@ func (a *archive) Read(ctx context.Context, topic string, before func() string) 
 	past, err := history.Read(ctx, topic, r)
 	ended := func(e sse.Event) bool { return e.Type == sse.TypeEnd }
 	if end := slices.IndexFunc(past.Events, ended); end >= 0 && first == "" { // the topic ended before the running relays read the feed
-		return past.Events[:end], past.Whole, a.feeds.node.End(ctx, topic)
+		return past.Events[:end], past.Whole, a.feeds.node.End(ctx, sse.LogName(topic))
 	}
 	if n := len(past.Events); err == nil && first != "" {
 		if n == 0 || past.Events[n-1].ID != first {

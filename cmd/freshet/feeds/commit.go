@@ -35,11 +35,16 @@ var errStopped = errors.New("another relay pulls this feed now")
 
 // commit implements relay.CommitFeed.
 func (c *committer) commit(ctx context.Context, topic string, events []ringbuf.Entry, gap bool) (id string, err error) {
+	return c.commitLog(ctx, sse.LogName(topic), events, gap)
+}
+
+// commitLog commits to a topic's log or to the feed's own.
+func (c *committer) commitLog(ctx context.Context, log string, events []ringbuf.Entry, gap bool) (id string, err error) {
 	kind := agree.Event
 	if gap {
 		kind = agree.Gap
 	}
-	id, err = c.node.Feed(ctx, topic, c.mark, kind, events...)
+	id, err = c.node.Feed(ctx, log, c.mark, kind, events...)
 	if errors.Is(err, cluster.ErrStale) {
 		c.stop()
 		return "", errStopped

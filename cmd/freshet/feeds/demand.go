@@ -328,7 +328,7 @@ func (d *demand) start(t *demandedTopic) {
 	}
 	before, p := t.newest, &topicPull{source: t.source, ended: make(chan struct{})}
 	p.ctx, p.stop = context.WithCancel(d.ctx)
-	p.node, p.topics, p.mark = d.node, d.logs, agree.FeedMark{Name: t.name, Epoch: epoch}
+	p.node, p.topics, p.mark = d.node, d.logs, agree.FeedMark{Name: sse.LogName(t.name), Epoch: epoch}
 	t.newest, t.over = p, false
 	d.pulls.Go(func() {
 		defer p.stop()

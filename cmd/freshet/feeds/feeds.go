@@ -15,6 +15,7 @@ import (
 	"freshet/cluster/agree"
 	"freshet/cmd/freshet/config"
 	"freshet/origin"
+	"freshet/origin/sse"
 	"freshet/relay"
 	"freshet/relay/topic"
 )
@@ -50,8 +51,8 @@ type feedsNode interface {
 }
 
 const (
-	// feedLogs is the kind of the steady feeds' own logs. The names of these logs begin with feedLog. No topic has such
-	// a name.
+	// feedLogs is the kind of the steady feeds' own logs. The names of these logs begin with feedLog. No topic's log
+	// has such a name.
 	feedLogs = "feed"
 	feedLog  = feedLogs + ":"
 )
@@ -84,8 +85,8 @@ func (f *Feeds) Archive() topic.Archive { return f.archive }
 func (f *Feeds) Join(n *cluster.Node, r *relay.Relay) error {
 	f.node, f.relay, f.idle = n, r, n.Role == agree.Edge
 	n.LogHandlers[feedLogs] = func(name string, entries []agree.Entry) { f.steadyFeed(feedLog + name).show(entries) }
-	n.OwnershipChanged, n.Sources = f.ownershipChanged, f.demand
-	f.demand.join(n, r)
+	n.OwnershipChanged, n.Sources = f.ownershipChanged, logSources{f.demand}
+	f.demand.join(topicNode{n}, r)
 	feeds := f.configured.Load()
 	if err := f.connect(feeds, new(configured)); err != nil {
 		return err
@@ -187,6 +188,6 @@ func (f *Feeds) ownershipChanged(topic string, owner bool, epoch uint64) {
 	case strings.HasPrefix(topic, feedLog):
 		f.steadyFeed(topic).charge(epoch)
 	case cluster.IsTopic(topic):
-		f.demand.charge(topic, epoch)
+		f.demand.charge(sse.TopicOfLog(topic), epoch)
 	}
 }

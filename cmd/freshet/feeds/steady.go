@@ -247,7 +247,7 @@ func (f *steadyFeed) record(ctx context.Context, records *committer, r record) e
 	if err != nil {
 		return err
 	}
-	_, err = records.commit(ctx, f.topic, []ringbuf.Entry{{Body: body}}, false)
+	_, err = records.commitLog(ctx, f.topic, []ringbuf.Entry{{Body: body}}, false)
 	return err
 }
 

@@ -68,7 +68,8 @@ func (n *Node) serveTopic(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), adminTimeout)
 	defer cancel()
-	status, known, err := n.member.TopicAnywhere(ctx, topic)
+	status, known, err := n.member.TopicAnywhere(ctx, sse.LogName(topic))
+	status.Topic = topic
 	switch {
 	case err != nil:
 		writeProblem(w, http.StatusServiceUnavailable, err.Error())

@@ -1,0 +1,40 @@
+package feeds
+
+import (
+	"context"
+
+	"freshet/cluster"
+	"freshet/origin/sse"
+)
+
+// The cluster knows a topic by the name of its log, see sse.LogName. The types here translate for
+// demand, which knows topics only.
+
+// topicNode is a demandNode that takes the names of topics. Feed is the exception: committer
+// translates for it.
+type topicNode struct{ demandNode }
+
+func (n topicNode) End(ctx context.Context, topic string) error {
+	return n.demandNode.End(ctx, sse.LogName(topic))
+}
+
+func (n topicNode) Want(topic, id string) { n.demandNode.Want(sse.LogName(topic), id) }
+
+func (n topicNode) Unwant(topic string) { n.demandNode.Unwant(sse.LogName(topic)) }
+
+func (n topicNode) SetOriginID(topic, id string) { n.demandNode.SetOriginID(sse.LogName(topic), id) }
+
+func (n topicNode) Sourced(topic, to string, status int) {
+	n.demandNode.Sourced(sse.LogName(topic), to, status)
+}
+
+// logSources passes the cluster's calls on with the names of topics.
+type logSources struct{ topics cluster.Sources }
+
+func (s logSources) Wanted(log, from, id string, known bool) {
+	s.topics.Wanted(sse.TopicOfLog(log), from, id, known)
+}
+
+func (s logSources) Unwanted(log, from string) { s.topics.Unwanted(sse.TopicOfLog(log), from) }
+
+func (s logSources) Sourced(log string, status int) { s.topics.Sourced(sse.TopicOfLog(log), status) }
