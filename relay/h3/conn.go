@@ -11,6 +11,7 @@ import (
 	"github.com/quic-go/quic-go/http3"
 
 	"freshet/relay/clients"
+	"freshet/relay/internal/fanout"
 )
 
 // A conn is one QUIC connection, from its first packet on.
@@ -37,6 +38,7 @@ type conn struct {
 	gone      bool
 
 	// Owned by the loop.
+	groups     fanout.Groups[*stream]
 	marked     *stream // streams to be asked, the first of a list
 	lastMarked *stream // of that list
 	dirtier    *conn   // the next in loop.dirty

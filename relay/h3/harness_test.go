@@ -65,7 +65,8 @@ func certificate(t testing.TB) (tls.Certificate, *x509.CertPool) {
 
 // A topic is what the subscribers of a test follow: bytes that only grow.
 type topic struct {
-	fanout *fanout
+	fanout *streamFanout
+	loops  int
 	mute   bool // its subscribers have no heartbeats, like compressed ones that are behind
 
 	mu     sync.Mutex
@@ -75,16 +76,8 @@ type topic struct {
 }
 
 func newTopic(s *Server, hold time.Duration) *topic {
-	return &topic{fanout: s.NewFanout(hold).(*fanout)}
-}
-
-// size is how many streams f has.
-func (f *fanout) size() int {
-	n := 0
-	for i := range f.parts {
-		n += int(f.parts[i].size.Load())
-	}
-	return n
+	f := s.NewFanout(hold).(*streamFanout)
+	return &topic{fanout: f, loops: len(s.loops)}
 }
 
 // Send appends one event.
@@ -158,7 +151,7 @@ func (p *topic) reader() *reader {
 func (b *reader) Start(loop int) {
 	b.topic.mu.Lock()
 	defer b.topic.mu.Unlock()
-	if b.started || loop < 0 || loop >= len(b.topic.fanout.parts) {
+	if b.started || loop < 0 || loop >= b.topic.loops {
 		b.fault = fmt.Sprintf("Start(%d) when started is %v", loop, b.started)
 	}
 	b.started = true

@@ -1,45 +1,50 @@
 package h3
 
 import (
-	"container/heap"
 	"runtime"
-	"slices"
 	"sync/atomic"
 	"time"
 
+	"freshet/relay/internal/eventloop"
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
+
+// A task is what another goroutine has a loop do.
+type task interface {
+	run(l *loop)
+}
 
 // A loop owns the streams of subscribers on its connections. In each turn it does the tasks in its inbox, marks a bounded number of
 // streams, and writes what is due on their connections.
 type loop struct {
 	// Static after construction.
-	server *Server
-	id     int
+	server     *Server
+	id         int
+	tickLength time.Duration // 0 = no heartbeats
+	wake       push.Signal
 
-	inbox inbox
+	inbox eventloop.Inbox[task]
 
 	conns atomic.Int32 // how many it has; for Server.pick
 
 	// Owned by the loop.
-	elapsed time.Duration // since the server's start
-	wheel   wheel
+	elapsed time.Duration            // since the server's start
+	wheel   eventloop.Wheel[*stream] // for heartbeats
 	streams map[*stream]struct{}
-	further map[*stream][]member // the places of streams in parts beyond their first
-	toMark  []*part              // woken
-	holding delayed              // woken, and held back
-	dirty   *conn                // connections with marked streams, the first of a list
-	last    *conn                // of that list
-	silent  []*conn              // connections whose marked streams are not asked; see silence.go
-	look    time.Duration        // when to look at them
-	probe   time.Duration        // when to probe them
-	out     []byte               // one frame
+	fanouts fanout.Scheduler[*stream]
+	dirty   *conn         // connections with marked streams, the first of a list
+	last    *conn         // of that list
+	silent  []*conn       // connections whose marked streams are not asked; see silence.go
+	look    time.Duration // when to look at them
+	probe   time.Duration // when to probe them
+	out     []byte        // one frame
 	stopped bool
 }
 
 const (
-	// turnMarks is how many streams are marked in one turn.
-	turnMarks = 512
+	// heartbeatTicks is how many ticks of the wheel make one heartbeat interval.
+	heartbeatTicks = 16
 	// burst is how many connections are written to before their goroutines may run. quic-go needs a buffer of 20 KiB for each until the
 	// socket has taken it.
 	burst = 64
@@ -49,14 +54,21 @@ func newLoop(s *Server, id int) *loop {
 	l := &loop{
 		server:  s,
 		id:      id,
-		inbox:   inbox{wake: make(chan struct{}, 1)},
+		wake:    make(push.Signal, 1),
 		streams: make(map[*stream]struct{}),
-		further: make(map[*stream][]member),
 	}
+	l.fanouts.Post = func(p *fanout.Part[*stream]) { l.push((*woken)(p)) }
 	if s.Heartbeat > 0 {
-		l.wheel.length = max(s.Heartbeat/heartbeatTicks, time.Millisecond)
+		l.tickLength = max(s.Heartbeat/heartbeatTicks, time.Millisecond)
 	}
 	return l
+}
+
+// push asks the loop to run t. Any goroutine may call it.
+func (l *loop) push(t task) {
+	if l.inbox.Push(t) {
+		l.wake.Wake()
+	}
 }
 
 // work runs the loop until it is stopped.
@@ -64,16 +76,17 @@ func (l *loop) work() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for !l.stopped {
-		if wait := l.timeout(); wait != 0 {
+		if wait := l.timeout(); wait != 0 && l.inbox.Sleep() {
 			var alarm <-chan time.Time
 			if wait > 0 {
 				timer.Reset(wait)
 				alarm = timer.C
 			}
 			select {
-			case <-l.inbox.wake:
+			case <-l.wake:
 			case <-alarm:
 			}
+			l.inbox.WakeUp()
 		}
 		l.turn()
 	}
@@ -82,27 +95,18 @@ func (l *loop) work() {
 // turn does a bounded amount of what is to be done.
 func (l *loop) turn() {
 	l.elapsed = time.Since(l.server.start)
-	l.inbox.run(l)
-	if l.wheel.length > 0 {
-		l.wheel.advance(tick(l.elapsed/l.wheel.length), l.heartbeat)
+	tasks := l.inbox.Take()
+	for _, t := range tasks {
+		t.run(l)
 	}
-	for len(l.holding) > 0 && l.holding[0].due <= l.elapsed {
-		heap.Pop(&l.holding).(*part).begin(l)
+	clear(tasks) // or closed connections would stay in memory until the next task comes
+	if l.tickLength > 0 {
+		l.wheel.Advance(eventloop.Tick(l.elapsed/l.tickLength), l.heartbeat)
 	}
 	if len(l.silent) > 0 && l.look <= l.elapsed {
 		l.lookAtSilent()
 	}
-	// Parts take turns, so that a small one does not wait for all of a huge one.
-	for marks := turnMarks; marks > 0 && len(l.toMark) > 0; {
-		p := l.toMark[0]
-		l.toMark = slices.Delete(l.toMark, 0, 1)
-		marks -= max(1, p.mark(l, min(marks, turnMarks/4)))
-		if p.left > 0 {
-			l.toMark = append(l.toMark, p)
-		} else {
-			p.queued = false
-		}
-	}
+	l.fanouts.Turn(l.elapsed, fanout.TurnMarks)
 	for n := 1; l.dirty != nil; n++ {
 		if n%burst == 0 {
 			runtime.Gosched()
@@ -123,15 +127,15 @@ func (l *loop) turn() {
 
 // timeout returns how long the loop may wait; < 0 = for ever.
 func (l *loop) timeout() time.Duration {
-	if len(l.toMark) > 0 {
+	if l.fanouts.Busy() {
 		return 0
 	}
 	until := time.Duration(-1)
-	if l.wheel.set > 0 {
-		until = time.Duration(l.wheel.now+1) * l.wheel.length
+	if _, armed := l.wheel.Next(); armed { // every tick, because streams read the time from the wheel
+		until = time.Duration(l.wheel.Now()+1) * l.tickLength
 	}
-	if len(l.holding) > 0 && (until < 0 || l.holding[0].due < until) {
-		until = l.holding[0].due
+	if held, due := l.fanouts.Held(); held > 0 && (until < 0 || due < until) {
+		until = due
 	}
 	if len(l.silent) > 0 && (until < 0 || l.look < until) {
 		until = l.look
@@ -186,15 +190,15 @@ func (c *conn) serve() {
 
 // heartbeat is called when the heartbeat of s may be due. It sends one if there was silence.
 func (l *loop) heartbeat(s *stream) {
-	if quiet := l.wheel.now - s.wrote; quiet < heartbeatTicks {
-		l.wheel.add(s, s.wrote+heartbeatTicks)
+	if quiet := l.wheel.Now() - s.wrote; quiet < heartbeatTicks {
+		l.wheel.Set(&s.alarm, s.wrote+heartbeatTicks)
 		return
 	}
 	if s.flags&(detached|marked) == 0 {
 		s.sendHeartbeat()
 	}
 	if s.flags&gone == 0 {
-		l.wheel.add(s, l.wheel.now+heartbeatTicks)
+		l.wheel.Set(&s.alarm, l.wheel.Now()+heartbeatTicks)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/quic-go/quic-go/http3"
 
 	"freshet/relay/clients"
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
 
@@ -39,13 +40,14 @@ type Server struct {
 	Idle      time.Duration // a connection without a request, or without any packet, for this long is closed; 0 = 30 s
 	Handshake time.Duration // a handshake may be silent for this long, and take twice as long; 0 = 5 s
 
-	once      sync.Once
-	start     time.Time
-	loops     []*loop
-	http3     *http3.Server
-	admission admission
-	stats     counters
-	requests  *clients.Quota // in their handlers
+	once       sync.Once
+	start      time.Time
+	loops      []*loop
+	schedulers []*fanout.Scheduler[*stream] // of the loops
+	http3      *http3.Server
+	admission  admission
+	stats      counters
+	requests   *clients.Quota // in their handlers
 
 	writers sync.WaitGroup // goroutines of detached streams
 	serving sync.WaitGroup // goroutines of connections
@@ -69,6 +71,7 @@ func (s *Server) setup() {
 		s.requests = clients.NewQuota(s.Requests, s.AddressShare) // a handler may wait for its client as long as Stall
 		for i := range s.Loops {
 			s.loops = append(s.loops, newLoop(s, i))
+			s.schedulers = append(s.schedulers, &s.loops[i].fanouts)
 		}
 		s.http3 = &http3.Server{
 			Handler:        http.HandlerFunc(s.serveHTTP),
@@ -191,7 +194,7 @@ func (s *Server) Run(ctx context.Context) error {
 	sweep.Wait()
 	s.writers.Wait()
 	for _, l := range s.loops {
-		l.inbox.push(stopLoop{})
+		l.push(stopLoop{})
 	}
 	loops.Wait()
 	stopAccepting()
@@ -229,7 +232,7 @@ func (s *Server) drain() {
 	case <-s.admission.empty():
 	case <-timeUp.C:
 		for _, l := range s.loops {
-			l.inbox.push(endStreams{})
+			l.push(endStreams{})
 		}
 		s.admission.closeAll()
 	}

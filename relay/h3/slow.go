@@ -12,7 +12,7 @@ func (s *Server) Slowest(most int) []push.Slow {
 	s.setup()
 	search := push.FindSlow(most, len(s.loops))
 	for _, l := range s.loops {
-		l.inbox.push((*findSlow)(search))
+		l.push((*findSlow)(search))
 	}
 	return search.Wait()
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/quic-go/quic-go/http3"
 	"github.com/quic-go/quic-go/quicvarint"
 
+	"freshet/relay/internal/eventloop"
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
 
@@ -31,21 +33,19 @@ type stream struct {
 	progress atomic.Int64 // when quic-go last took something while the stream was detached, in nanoseconds since server.start
 
 	// Owned by the loop.
-	member                      // its first place in a part; no part = it follows no fanout
-	next          *stream       // in conn.marked
-	before, later *stream       // in the wheel
-	due           tick          // in the wheel
-	wrote         tick          // when it last sent something
-	began         time.Duration // since server.start
-	flags         streamFlags
-	cause         error // why it is being ended while it is detached
+	member fanout.Member[*stream]
+	next   *stream // in conn.marked
+	alarm  eventloop.Alarm[*stream]
+	wrote  eventloop.Tick // when it last sent something
+	began  time.Duration  // since server.start
+	flags  streamFlags
+	cause  error // why it is being ended while it is detached
 }
 
 type streamFlags uint8
 
 const (
 	marked   streamFlags = 1 << iota // in conn.marked
-	inWheel                          // waits for its heartbeat
 	detached                         // a goroutine writes it
 	gone
 )
@@ -72,7 +72,7 @@ func (s *Server) Take(w http.ResponseWriter, r *http.Request, body push.Body, fa
 	// Subscribers send nothing. Without this quic-go keeps the receiving half.
 	taken.CancelRead(quic.StreamErrorCode(http3.ErrCodeNoError))
 	c.busy.Add(1)
-	c.loop.inbox.push(&arrived{&stream{conn: c, quic: taken.QUICStream(), body: body, chunk: packetBytes}, fanouts})
+	c.loop.push(&arrived{&stream{conn: c, quic: taken.QUICStream(), body: body, chunk: packetBytes}, fanouts})
 	return nil
 }
 
@@ -87,16 +87,20 @@ func (a *arrived) run(l *loop) {
 	s.body.Start(l.id)
 	l.streams[s] = struct{}{}
 	l.server.stats.streams.Add(1)
-	s.wrote, s.began = l.wheel.now, l.elapsed
-	s.unhook = context.AfterFunc(s.quic.Context(), func() { l.inbox.push((*departed)(s)) })
+	s.wrote, s.began = l.wheel.Now(), l.elapsed
+	s.unhook = context.AfterFunc(s.quic.Context(), func() { l.push((*departed)(s)) })
 	if l.stopped {
 		s.abort(push.ErrShutdown)
 		return
 	}
+	s.alarm.Owner, s.conn.groups.Conn = s, s.conn
+	filter := fanout.FilterOf(s.body)
 	for _, f := range a.fanouts {
-		l.follow(s, &f.(*fanout).parts[l.id])
+		l.fanouts.Follow(s, &s.conn.groups, f.(*streamFanout).Part(l.id), filter)
 	}
-	l.wheel.add(s, l.wheel.now+heartbeatTicks)
+	if l.tickLength > 0 {
+		l.wheel.Set(&s.alarm, l.wheel.Now()+heartbeatTicks)
+	}
 	l.mark(s)
 }
 
@@ -180,7 +184,7 @@ func (s *stream) send(p []byte) {
 		s.took(len(p))
 		s.conn.silence.sent(l.elapsed)
 		s.unpacked += len(l.out)
-		s.wrote = l.wheel.now
+		s.wrote = l.wheel.Now()
 		if s.ended {
 			s.finish()
 		}
@@ -262,8 +266,8 @@ func (s *stream) drop(cause error) {
 			l.server.stats.stalled.Add(1)
 		}
 	}
-	l.unfollow(s)
-	l.wheel.remove(s)
+	l.fanouts.Unfollow(s)
+	l.wheel.Unset(&s.alarm)
 	delete(l.streams, s)
 	l.server.stats.streams.Add(-1)
 	s.conn.doneBusy()

@@ -29,7 +29,7 @@ func (r *reattached) run(l *loop) {
 	s := r.stream
 	s.flags &^= detached
 	s.conn.behind.Add(-1)
-	s.wrote = l.wheel.now
+	s.wrote = l.wheel.Now()
 	l.server.stats.detached.Add(-1)
 	switch {
 	case r.err != nil:
@@ -49,7 +49,7 @@ func (r *reattached) run(l *loop) {
 // writeDetached writes until the body has no more, the stream is over, or the client takes nothing for too long.
 func (s *stream) writeDetached() {
 	err := s.catchUp()
-	s.conn.loop.inbox.push(&reattached{s, err})
+	s.conn.loop.push(&reattached{s, err})
 }
 
 func (s *stream) catchUp() error {

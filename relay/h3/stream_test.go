@@ -54,7 +54,7 @@ func TestManyStreams(t *testing.T) {
 			all = append(all, c.Subscribe())
 		}
 	}
-	within(t, "all are there", func() bool { return p.topic.fanout.size() == conns*each })
+	within(t, "all are there", func() bool { return p.topic.fanout.Len() == conns*each })
 	for i := range 5 {
 		p.topic.Send("%d", i)
 	}
@@ -218,7 +218,7 @@ func TestPeerLeaves(t *testing.T) {
 			if causes := p.topic.causes(); !errors.Is(causes[0], push.ErrGone) {
 				t.Errorf("closed with %v, want push.ErrGone", causes)
 			}
-			if n := p.topic.fanout.size(); n != 0 {
+			if n := p.topic.fanout.Len(); n != 0 {
 				t.Errorf("%d streams are left in the fanout", n)
 			}
 		})
@@ -252,18 +252,20 @@ func TestTakeRefusesForeign(t *testing.T) {
 
 // From the wake-up to quic-go nothing is allocated; what quic-go takes is its own affair.
 func TestWakeAllocatesNothing(t *testing.T) {
-	l := newLoop(&Server{Options: push.Options{Heartbeat: -1}}, 0)
-	p := &part{loop: l}
-	c := &conn{}
+	server := &Server{Options: push.Options{Heartbeat: -1}}
+	f := server.NewFanout(0).(*streamFanout)
+	l := server.loops[0]
+	c := &conn{loop: l}
+	c.groups.Conn = c
 	for range 100 {
-		l.follow(&stream{conn: c}, p)
+		l.fanouts.Follow(&stream{conn: c}, &c.groups, f.Part(0), nil)
 	}
 	if n := testing.AllocsPerRun(100, func() {
-		p.begin(l)
-		for p.left > 0 {
-			p.mark(l, 10)
+		f.Wake()
+		l.inbox.Take()[0].run(l)
+		for l.fanouts.Busy() {
+			l.fanouts.Turn(0, 10)
 		}
-		p.queued, l.toMark = false, l.toMark[:0]
 		for c.marked != nil {
 			s := c.marked
 			c.marked, s.next = s.next, nil

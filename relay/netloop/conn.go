@@ -9,6 +9,8 @@ import (
 
 	"freshet/relay/clients"
 	"freshet/relay/h2"
+	"freshet/relay/internal/eventloop"
+	"freshet/relay/internal/fanout"
 )
 
 // A conn is one connection. At first it blocks: it is the net.Conn of a tls.Conn or of net/http. After handOver it belongs to a loop, and
@@ -34,18 +36,17 @@ type conn struct {
 	// Owned by the loop, from handOver on.
 	loop             *loop
 	socket           socket
-	http2            *h2.Conn // nil = HTTP/1.1
-	only             *stream  // of HTTP/1.1
-	unsent           []byte   // what the socket did not take; until it is empty no Body is asked for more
-	progress         tick     // when the socket last took something of unsent
-	since            tick     // when the phase began; in the phase open, when the last stream or handler ended
-	groups           groups   // of the streams that follow fanouts
-	marked           *group   // those with streams to be asked, a circle of which this is the last
-	waiting          *stream  // streams to be asked without a fanout, a circle of which this is the last
-	streams          int32    // that are open
-	handlers         int32    // that are running, also for closed streams
-	arrived          int32    // bytes: in HTTP/1.1 after the request, in HTTP/2 of what is partial
-	alarm            alarm
+	http2            *h2.Conn               // nil = HTTP/1.1
+	only             *stream                // of HTTP/1.1
+	unsent           []byte                 // what the socket did not take; until it is empty no Body is asked for more
+	progress         tick                   // when the socket last took something of unsent
+	since            tick                   // when the phase began; in the phase open, when the last stream or handler ended
+	groups           fanout.Groups[*stream] // of the streams that follow fanouts
+	waiting          *stream                // streams to be asked without a fanout, a circle of which this is the last
+	streams          int32                  // that are open
+	handlers         int32                  // that are running, also for closed streams
+	arrived          int32                  // bytes: in HTTP/1.1 after the request, in HTTP/2 of what is partial
+	alarm            eventloop.Alarm[*conn]
 	phase            phase
 	queued           queued
 	gathered         bool // writes of the tls.Conn go to loop.wire, to be sent together
@@ -81,7 +82,7 @@ const (
 
 func newConn(e *Engine, listener net.Addr, nc net.Conn) *conn {
 	c := &conn{engine: e, listener: listener, net: nc, remote: nc.RemoteAddr(), accepted: time.Now()}
-	c.alarm.conn = c
+	c.alarm.Owner, c.groups.Conn = c, c
 	return c
 }
 

@@ -24,7 +24,7 @@ const (
 // setAlarm has check called when the next thing may be due.
 func (c *conn) setAlarm() {
 	if due, ok := c.check(); ok {
-		c.loop.wheel.set(&c.alarm, due)
+		c.loop.wheel.Set(&c.alarm, due)
 	}
 }
 
@@ -100,7 +100,7 @@ func (c *conn) checkStream(s *stream, d *deadline) {
 			l.queueServe(c)
 		}
 	case s.flags&subscriber != 0 && l.heartbeat > 0:
-		if !s.since.after(l.tick - l.heartbeat) {
+		if !s.since.After(l.tick - l.heartbeat) {
 			s.flags |= heartbeatDue
 			s.since = l.tick
 			c.wait(s)
@@ -124,10 +124,10 @@ type deadline struct {
 
 // passed reports whether t is past, and notes it if not.
 func (d *deadline) passed(t tick) bool {
-	if !t.after(d.now) {
+	if !t.After(d.now) {
 		return true
 	}
-	if !d.set || d.next.after(t) {
+	if !d.set || d.next.After(t) {
 		d.next, d.set = t, true
 	}
 	return false

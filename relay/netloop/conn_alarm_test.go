@@ -261,7 +261,7 @@ func TestIdleBeginsAfterTheLastHandler(t *testing.T) {
 	c.ready(true, false)
 	for range 2 * ticks(time.Minute) {
 		r.l.tick++
-		r.l.wheel.advance(r.l.tick, r.l.alarmFired)
+		r.l.wheel.Advance(r.l.tick, r.l.alarmFired)
 		r.l.turn()
 	}
 	if c.phase != open {

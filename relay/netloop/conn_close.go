@@ -61,10 +61,10 @@ func (c *conn) abort(cause error) {
 	} else if c.only != nil {
 		c.drop(c.only, c.cause)
 	}
-	l.wheel.unset(&c.alarm)
+	l.wheel.Unset(&c.alarm)
 	l.poll.forget(c)
 	_ = c.socket.close()
-	c.unsent, c.waiting, c.marked = nil, nil, nil
+	c.unsent, c.waiting = nil, nil
 	l.conns.remove(c)
 	l.connections.Add(-1)
 	c.engine.admission.remove(c)

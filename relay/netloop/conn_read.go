@@ -30,7 +30,7 @@ func (c *conn) ready(readable, writable bool) {
 func (c *conn) queueRead() {
 	if c.queued&toRead == 0 {
 		c.queued |= toRead
-		c.loop.toRead.push(c)
+		c.loop.toRead.Push(c)
 	}
 }
 
@@ -122,7 +122,7 @@ func (c *conn) afterReceive() {
 		c.partial = true
 		c.arrived = 0
 		c.begun = c.loop.tick
-		c.loop.wheel.setBefore(&c.alarm, c.begun+c.loop.header)
+		c.loop.wheel.SetBefore(&c.alarm, c.begun+c.loop.header)
 	}
 	if len(c.http2.Output()) > 0 || c.http2.Done() {
 		c.loop.queueServe(c)

@@ -32,7 +32,7 @@ func (c *conn) serve(more bool) {
 		c.finish(nil)
 	case len(c.unsent) > 0: // flush comes back
 	default:
-		if c.marked != nil {
+		if c.groups.First() != nil {
 			l.queueServe(c)
 		}
 		if c.waiting != nil {
@@ -55,27 +55,20 @@ func (c *conn) appendControl(out []byte) []byte {
 
 // serveMarked asks the streams of marked groups, as far as there is room.
 func (c *conn) serveMarked(out []byte) []byte {
-	for c.marked != nil {
-		g := c.marked.nextMarked
+	for g := c.groups.First(); g != nil; g = c.groups.First() {
 		warm := 0
-		for g.left > 0 {
+		for g.Left() > 0 {
 			if turnBytes-len(out) < leastRoom {
 				return out
 			}
-			g.left--
-			if g.next >= len(g.streams) {
-				g.next = 0
-			}
 			if warm--; warm < 0 {
-				warm = g.warm(c.loop)
+				warm = c.loop.warm(g.Upcoming())
 			}
-			s := g.streams[g.next]
-			g.next++
+			s := g.Next()
 			if s.flags&(inWaiting|blocked) == 0 {
 				out = c.pull(s, out)
 			}
 		}
-		c.unmark(g)
 	}
 	return out
 }
@@ -181,6 +174,6 @@ func (c *conn) block(s *stream) {
 		l := c.loop
 		s.flags |= blocked
 		s.since = l.tick
-		l.wheel.setBefore(&c.alarm, l.tick+l.stall)
+		l.wheel.SetBefore(&c.alarm, l.tick+l.stall)
 	}
 }

@@ -52,7 +52,7 @@ func (c *conn) put(p []byte) error {
 	if err == errWouldBlock {
 		c.unsent = append(c.unsent, p[n:]...)
 		c.progress = l.tick
-		l.wheel.setBefore(&c.alarm, l.tick+l.stall)
+		l.wheel.SetBefore(&c.alarm, l.tick+l.stall)
 		return nil
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 
 	"freshet/relay/clients"
 	"freshet/relay/h2"
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
 
@@ -38,6 +39,7 @@ type Engine struct {
 	once        sync.Once
 	start       time.Time // of tick 0
 	loops       []*loop
+	schedulers  []*fanout.Scheduler[*stream] // of the loops
 	http2       *h2.Config
 	http1       *http.Server
 	inProcess   *inProcessListener // to http1
@@ -85,6 +87,7 @@ func (e *Engine) setup() {
 		}
 		for i := range e.Loops {
 			e.loops = append(e.loops, newLoop(e, i))
+			e.schedulers = append(e.schedulers, &e.loops[i].fanouts)
 		}
 		e.http1, e.inProcess = newHTTP1(e)
 	})

@@ -139,7 +139,7 @@ func eachProtocol(t *testing.T, make func() *Engine, f func(t *testing.T, s *sit
 
 // A ticker is a log of numbered events with a Fanout, much like a topic.
 type ticker struct {
-	fanout *fanout
+	fanout *streamFanout
 	engine *Engine
 
 	mu     sync.Mutex
@@ -150,16 +150,7 @@ type ticker struct {
 }
 
 func newTicker(e *Engine, hold time.Duration) *ticker {
-	return &ticker{engine: e, fanout: e.NewFanout(hold).(*fanout)}
-}
-
-// size is how many streams f has.
-func (f *fanout) size() int {
-	n := 0
-	for i := range f.parts {
-		n += int(f.parts[i].streams.Load())
-	}
-	return n
+	return &ticker{engine: e, fanout: e.NewFanout(hold).(*streamFanout)}
 }
 
 func (k *ticker) send(event string) {
@@ -286,7 +277,7 @@ func TestTakenStreamsAreSentWhatTheTopicHas(t *testing.T) {
 				wantLine(t, r, fmt.Sprintf("event %d", i))
 			}
 		}
-		if n := k.fanout.size(); n != 5 {
+		if n := k.fanout.Len(); n != 5 {
 			t.Errorf("%d streams, want 5", n)
 		}
 		k.end()

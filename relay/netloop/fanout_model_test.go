@@ -133,7 +133,7 @@ func TestFanoutModel(t *testing.T) {
 				if rapid.Bool().Draw(rt, "settle") {
 					r.settle()
 				} else {
-					for _, task := range r.l.inbox.take() {
+					for _, task := range r.l.inbox.Take() {
 						task.run(r.l)
 					}
 				}
@@ -182,15 +182,15 @@ func TestFanoutModel(t *testing.T) {
 					}
 				}
 			}
-			if len(c.groups.all) > 0 || c.streams > 0 || len(r.l.further) > 0 {
-				rt.Fatalf("%d groups, %d streams and %d further places are left", len(c.groups.all), c.streams, len(r.l.further))
+			if c.groups.Len() > 0 || c.streams > 0 {
+				rt.Fatalf("%d groups and %d streams are left", c.groups.Len(), c.streams)
 			}
 		}
 		var causes []error
 		for _, k := range topics {
 			causes = append(causes, k.closes()...)
-			if k.fanout.size() != 0 {
-				rt.Fatalf("%d streams are left in a fanout", k.fanout.size())
+			if k.fanout.Len() != 0 {
+				rt.Fatalf("%d streams are left in a fanout", k.fanout.Len())
 			}
 		}
 		if len(causes) != all {

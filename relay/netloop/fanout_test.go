@@ -11,6 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/net/http2"
 
+	"freshet/relay/h2"
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
 
@@ -52,7 +54,7 @@ func TestTopicsOfAConnectionShareAWrite(t *testing.T) {
 		}
 	}
 	c.frames()
-	if n := len(c.groups.all); n != 20 {
+	if n := c.groups.Len(); n != 20 {
 		t.Errorf("%d groups for 20 topics", n)
 	}
 	writes := c.socket.writes
@@ -67,8 +69,8 @@ func TestTopicsOfAConnectionShareAWrite(t *testing.T) {
 		k.end()
 	}
 	r.settle()
-	if len(c.groups.all) != 0 || c.groups.byPart != nil {
-		t.Errorf("%d groups are left", len(c.groups.all))
+	if c.groups.Len() != 0 {
+		t.Errorf("%d groups are left", c.groups.Len())
 	}
 }
 
@@ -89,7 +91,7 @@ func TestHoldKeepsWalksApart(t *testing.T) {
 	k.send("d\n")
 	r.settle()
 	want(t, c)
-	if n := len(r.l.holding); n != 1 {
+	if n, _ := r.l.fanouts.Held(); n != 1 {
 		t.Errorf("held %d times, want once", n)
 	}
 	r.pass(100 * time.Millisecond)
@@ -116,15 +118,15 @@ func TestHugeTopicDoesNotDelayAnother(t *testing.T) {
 	c.frames()
 
 	huge.send("event\n")
-	for _, task := range r.l.inbox.take() {
+	for _, task := range r.l.inbox.Take() {
 		task.run(r.l)
 	}
 	r.l.turn() // the huge one has begun
-	if n := r.l.count.Frames; n > turnMarks+turnMarks/4 {
+	if n := r.l.count.Frames; n > fanout.TurnMarks+fanout.TurnMarks/4 {
 		t.Errorf("%d deliveries in a turn", n)
 	}
 	small.send("event\n")
-	for _, task := range r.l.inbox.take() {
+	for _, task := range r.l.inbox.Take() {
 		task.run(r.l)
 	}
 	before := r.l.count.Frames
@@ -140,7 +142,7 @@ func TestHugeTopicDoesNotDelayAnother(t *testing.T) {
 			t.Fatal("never delivered")
 		}
 	}
-	if n := r.l.count.Frames - before; n > turnMarks+turnMarks/4 {
+	if n := r.l.count.Frames - before; n > fanout.TurnMarks+fanout.TurnMarks/4 {
 		t.Errorf("behind %d deliveries of the huge one", n)
 	}
 	r.settle()
@@ -179,16 +181,16 @@ func TestReplayDoesNotDelayLiveEvents(t *testing.T) {
 		o.ready(true, false)
 	}
 	for long.starts < len(conns) || live.starts < len(conns)+1 {
-		for _, task := range r.l.inbox.take() {
+		for _, task := range r.l.inbox.Take() {
 			task.run(r.l)
 		}
 		r.l.turn()
 	}
-	if r.l.toMore.len() < 200 {
-		t.Fatalf("only %d replays are under way", r.l.toMore.len())
+	if r.l.toMore.Len() < 200 {
+		t.Fatalf("only %d replays are under way", r.l.toMore.Len())
 	}
 	live.send("event\n")
-	for _, task := range r.l.inbox.take() {
+	for _, task := range r.l.inbox.Take() {
 		task.run(r.l)
 	}
 	before := r.l.count.Written
@@ -228,7 +230,7 @@ func testEndingInAWalk(t *testing.T, others int) {
 	mux := http.NewServeMux()
 	e.Handler = mux
 	r := newRig(t, e)
-	f := e.NewFanout(0).(*fanout)
+	f := e.NewFanout(0).(*streamFanout)
 	var follows []push.Fanout
 	for range others {
 		follows = append(follows, e.NewFanout(0))
@@ -255,7 +257,7 @@ func testEndingInAWalk(t *testing.T, others int) {
 	}
 
 	var conns []*rigConn
-	for range 3 * turnMarks {
+	for range 3 * fanout.TurnMarks {
 		o := r.connect()
 		o.request(1, "/stays")
 		o.frames()
@@ -263,14 +265,14 @@ func testEndingInAWalk(t *testing.T, others int) {
 	}
 	log.Add(1)
 	f.Wake()
-	for _, task := range r.l.inbox.take() {
+	for _, task := range r.l.inbox.Take() {
 		task.run(r.l)
 	}
 	r.l.turn()
-	if n := f.parts[0].left; n < turnMarks {
+	if n := f.Part(0).Left(); n < fanout.TurnMarks {
 		t.Fatalf("only %d groups are left to be marked", n)
 	}
-	gone := conns[turnMarks/2 : turnMarks-50] // they have had their turn; the last ones move to their places
+	gone := conns[fanout.TurnMarks/2 : fanout.TurnMarks-50] // they have had their turn; the last ones move to their places
 	for _, o := range gone {
 		o.abort(push.ErrGone)
 	}
@@ -291,21 +293,23 @@ func TestJoiningInTheMiddleOfAWalk(t *testing.T) {
 	g, elsewhere := newStage(e), newStage(e)
 	mux.Handle("/", g)
 	mux.Handle("/elsewhere", elsewhere)
-	p, other := &g.fanout.parts[0], &elsewhere.fanout.parts[0]
+	p := g.fanout.Part(0)
 	// event has the streams that are elsewhere join when the walk has begun, but not ended.
 	event := func(underWay func() bool) {
 		g.send()
-		for _, task := range r.l.inbox.take() {
+		for _, task := range r.l.inbox.Take() {
 			task.run(r.l)
 		}
 		r.l.turn()
 		if !underWay() {
 			t.Fatal("no walk is under way")
 		}
-		for _, o := range other.groups {
-			for _, s := range o.streams {
-				o.conn.follow(s, p)
-			}
+		for _, c := range r.l.conns {
+			c.http2.Each(func(hs *h2.Stream) {
+				if s := hs.Owner.(*stream); s.body.(*stageBody).stage == elsewhere {
+					r.l.fanouts.Follow(s, &c.groups, p, nil)
+				}
+			})
 		}
 		r.settle()
 	}
@@ -319,16 +323,16 @@ func TestJoiningInTheMiddleOfAWalk(t *testing.T) {
 			conns = append(conns, c)
 		}
 	}
-	connect(2*turnMarks, "/")
+	connect(2*fanout.TurnMarks, "/")
 	g.send()
 	r.settle()
-	connect(turnMarks, "/") // the next walk begins with these
+	connect(fanout.TurnMarks, "/") // the next walk begins with these
 	there := len(conns)
 	connect(10, "/elsewhere")
 	for _, c := range conns {
 		c.frames()
 	}
-	event(func() bool { return p.left > 0 })
+	event(func() bool { return p.Left() > 0 })
 	for i, c := range conns[:there] {
 		if got := c.frames(); len(got) != 1 {
 			t.Fatalf("connection %d of %d got %d events", i, there, len(got))
@@ -356,7 +360,7 @@ func TestJoiningInTheMiddleOfAWalk(t *testing.T) {
 	request(3*turn, "/")
 	request(10, "/elsewhere")
 	c.frames()
-	event(func() bool { return c.groups.find(p).left > 0 })
+	event(func() bool { return c.groups.First() != nil })
 	if got := c.frames(); len(got) != 4*turn {
 		t.Errorf("%d streams got the event, want %d", len(got), 4*turn)
 	}
@@ -381,6 +385,39 @@ func (b *countdown) Next(int) ([]byte, bool) {
 
 func (b *countdown) Heartbeat(int) []byte { return nil }
 func (b *countdown) Close(error)          {}
+
+type filteredBody struct {
+	push.Body
+	filter *fanout.Filter
+}
+
+func (b *filteredBody) WakeFilter() *fanout.Filter { return b.filter }
+
+func TestWakeByKey(t *testing.T) {
+	e := &Engine{}
+	mux := http.NewServeMux()
+	e.Handler = mux
+	r := newRig(t, e)
+	f := e.NewFanout(0)
+	var log atomic.Int32
+	mux.HandleFunc("/{key}", func(w http.ResponseWriter, r *http.Request) {
+		filter := fanout.NewFilter([]string{r.PathValue("key")}, nil)
+		if err := e.Take(w, r, &filteredBody{&countdown{log: &log}, filter}, f); err != nil {
+			t.Error(err)
+		}
+	})
+	c := r.connect()
+	c.request(1, "/a")
+	c.request(3, "/b")
+	c.frames()
+	log.Add(1)
+	fanout.WakeKey(f, []byte("b"))
+	r.settle()
+	want(t, c, "DATA 3 x")
+	f.Wake()
+	r.settle()
+	want(t, c, "DATA 1 x")
+}
 
 func TestDeliveryAllocatesNothing(t *testing.T) {
 	e := &Engine{Options: push.Options{AddressShare: 1, Heartbeat: -1}}

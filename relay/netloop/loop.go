@@ -11,8 +11,15 @@ import (
 
 	"freshet/relay/clients"
 	"freshet/relay/h2"
+	"freshet/relay/internal/eventloop"
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
+
+// A task is what another goroutine has a loop do.
+type task interface {
+	run(l *loop)
+}
 
 // A loop owns connections. In each turn it takes what the poller and the inbox report, and then reads, marks and writes a bounded amount.
 type loop struct {
@@ -26,7 +33,7 @@ type loop struct {
 	header    tick
 	heartbeat tick // 0 = never
 
-	inbox inbox
+	inbox eventloop.Inbox[task]
 	poll  poller // nil before open
 
 	connections atomic.Int64 // for Engine.pick
@@ -36,22 +43,20 @@ type loop struct {
 	now      time.Time
 	elapsed  time.Duration // since the engine's start
 	tick     tick
-	wheel    wheel
+	wheel    eventloop.Wheel[*conn]
 	conns    connSet
-	numbers  uint32               // connections so far
-	toRead   queue[*conn]         // with data to read
-	toServe  queue[*conn]         // with marked groups, or something the protocol has to say
-	toMore   queue[*conn]         // with waiting streams
-	toMark   queue[*part]         // woken
-	holding  partHeap             // woken, and held back
-	further  map[*stream][]member // the places of streams in groups beyond their first
-	in       [readSize]byte       // last read
-	out      []byte               // to be sent on one connection
-	wire     []byte               // the same, encrypted
+	numbers  uint32                 // connections so far
+	toRead   eventloop.Queue[*conn] // with data to read
+	toServe  eventloop.Queue[*conn] // with marked groups, or something the protocol has to say
+	toMore   eventloop.Queue[*conn] // with waiting streams
+	fanouts  fanout.Scheduler[*stream]
+	in       [readSize]byte // last read
+	out      []byte         // to be sent on one connection
+	wire     []byte         // the same, encrypted
 	count    LoopStats
 	begun    int           // requests, in this turn
 	yielded  time.Duration // when it last let others run, on the loop's clock
-	seen     byte          // by group.warm
+	seen     byte          // by warm
 	leaving  bool          // connections get GOAWAY after their next request
 	draining bool          // new connections get GOAWAY at once
 	stopped  bool
@@ -61,7 +66,6 @@ const (
 	longTurn     = time.Millisecond // after which other goroutines may run
 	turnReads    = 64               // connections read in one turn
 	turnRequests = 256              // requests begun in one turn, about
-	turnMarks    = 512              // streams marked in one turn
 	turnBatches  = 16               // connections with waiting streams served in one turn, each up to turnBytes
 )
 
@@ -76,8 +80,8 @@ func newLoop(e *Engine, id int) *loop {
 		header:    ticks(e.HeaderRead),
 		heartbeat: ticks(max(0, e.Heartbeat)),
 		out:       make([]byte, 0, turnBytes+4<<10),
-		further:   make(map[*stream][]member),
 	}
+	l.fanouts.Post = func(p *fanout.Part[*stream]) { l.push((*woken)(p)) }
 	l.clock()
 	return l
 }
@@ -97,7 +101,7 @@ func (l *loop) shut() {
 		return
 	}
 	l.stopped = true
-	for tasks := l.inbox.take(); len(tasks) > 0; tasks = l.inbox.take() {
+	for tasks := l.inbox.Take(); len(tasks) > 0; tasks = l.inbox.Take() {
 		for _, t := range tasks {
 			t.run(l)
 		}
@@ -107,7 +111,7 @@ func (l *loop) shut() {
 
 // push asks the loop to run t. Any goroutine may call it.
 func (l *loop) push(t task) {
-	if l.inbox.push(t) {
+	if l.inbox.Push(t) {
 		l.poll.wake()
 	}
 }
@@ -122,7 +126,7 @@ func (l *loop) clock() {
 func (l *loop) work() error {
 	for !l.stopped {
 		d := l.timeout()
-		rests := d != 0 && l.inbox.sleep()
+		rests := d != 0 && l.inbox.Sleep()
 		if !rests {
 			d = 0
 		}
@@ -134,19 +138,19 @@ func (l *loop) work() error {
 		}
 		err := l.poll.wait(d)
 		if rests {
-			l.inbox.wakeUp()
+			l.inbox.WakeUp()
 			l.yielded = time.Since(l.engine.start)
 		}
 		if err != nil {
 			return err
 		}
 		l.clock()
-		tasks := l.inbox.take()
+		tasks := l.inbox.Take()
 		for _, t := range tasks {
 			t.run(l)
 		}
 		clear(tasks) // or closed connections would stay in memory until the next task comes
-		l.wheel.advance(l.tick, l.alarmFired)
+		l.wheel.Advance(l.tick, l.alarmFired)
 		l.turn()
 		l.published.store(&l.count)
 	}
@@ -156,31 +160,19 @@ func (l *loop) work() error {
 // turn does a bounded amount of what is to be done.
 func (l *loop) turn() {
 	l.begun = 0
-	for n := min(turnReads, l.toRead.len()); n > 0 && l.begun < turnRequests; n-- {
-		c := l.toRead.pop()
+	for n := min(turnReads, l.toRead.Len()); n > 0 && l.begun < turnRequests; n-- {
+		c := l.toRead.Pop()
 		c.queued &^= toRead
 		c.read()
 	}
-	for len(l.holding) > 0 && l.holding[0].due <= l.elapsed {
-		l.holding.pop().begin(l)
-	}
-	// Parts take turns, so that a small one does not wait for all of a huge one.
-	for marks := turnMarks; marks > 0 && l.toMark.len() > 0; {
-		p := l.toMark.pop()
-		marks -= max(1, p.mark(l, min(marks, turnMarks/4)))
-		if p.left > 0 {
-			l.toMark.push(p)
-		} else {
-			p.queued = false
-		}
-	}
-	for n := l.toServe.len(); n > 0; n-- {
-		c := l.toServe.pop()
+	l.fanouts.Turn(l.elapsed, fanout.TurnMarks)
+	for n := l.toServe.Len(); n > 0; n-- {
+		c := l.toServe.Pop()
 		c.queued &^= toServe
 		c.serve(false)
 	}
-	for n := min(turnBatches, l.toMore.len()); n > 0; n-- {
-		c := l.toMore.pop()
+	for n := min(turnBatches, l.toMore.Len()); n > 0; n-- {
+		c := l.toMore.Pop()
 		c.queued &^= toServeMore
 		c.serve(true)
 	}
@@ -188,15 +180,15 @@ func (l *loop) turn() {
 
 // timeout returns how long the loop may wait; < 0 = for ever.
 func (l *loop) timeout() time.Duration {
-	if l.toRead.len()+l.toMark.len()+l.toServe.len()+l.toMore.len() > 0 {
+	if l.fanouts.Busy() || l.toRead.Len()+l.toServe.Len()+l.toMore.Len() > 0 {
 		return 0
 	}
 	until := time.Duration(-1)
-	if t, ok := l.wheel.next(); ok {
+	if t, ok := l.wheel.Next(); ok {
 		until = time.Duration(int64(l.elapsed/tickLength)+int64(t-l.tick)) * tickLength
 	}
-	if len(l.holding) > 0 && (until < 0 || l.holding[0].due < until) {
-		until = l.holding[0].due
+	if held, due := l.fanouts.Held(); held > 0 && (until < 0 || due < until) {
+		until = due
 	}
 	if until < 0 {
 		return -1
@@ -205,23 +197,23 @@ func (l *loop) timeout() time.Duration {
 }
 
 // alarmFired is called by the wheel.
-func (l *loop) alarmFired(a *alarm) {
-	if a.conn.phase != closed {
-		a.conn.setAlarm()
+func (l *loop) alarmFired(c *conn) {
+	if c.phase != closed {
+		c.setAlarm()
 	}
 }
 
 func (l *loop) queueServe(c *conn) {
 	if c.queued&toServe == 0 {
 		c.queued |= toServe
-		l.toServe.push(c)
+		l.toServe.Push(c)
 	}
 }
 
 func (l *loop) queueServeMore(c *conn) {
 	if c.queued&toServeMore == 0 {
 		c.queued |= toServeMore
-		l.toMore.push(c)
+		l.toMore.Push(c)
 	}
 }
 

@@ -29,7 +29,7 @@ func newRig(t testing.TB, e *Engine) *rig {
 	e.setup()
 	l := e.loops[0]
 	l.poll = noPoller{}
-	l.inbox.wakeUp()
+	l.inbox.WakeUp()
 	l.elapsed, l.tick = 0, 0
 	return &rig{t, e, l}
 }
@@ -171,12 +171,12 @@ func (c *rigConn) makeRoom(n int) {
 func (r *rig) settle() {
 	r.t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); ; {
-		tasks := r.l.inbox.take()
+		tasks := r.l.inbox.Take()
 		for _, t := range tasks {
 			t.run(r.l)
 		}
 		r.l.turn()
-		busy := r.l.toRead.len()+r.l.toMark.len()+r.l.toServe.len()+r.l.toMore.len() > 0
+		busy := r.l.fanouts.Busy() || r.l.toRead.Len()+r.l.toServe.Len()+r.l.toMore.Len() > 0
 		if len(tasks) == 0 && !busy && r.e.requests.Taken() == 0 {
 			return
 		}
@@ -192,7 +192,7 @@ func (r *rig) pass(d time.Duration) {
 		r.l.elapsed += tickLength
 		r.l.now = r.l.now.Add(tickLength)
 		r.l.tick++
-		r.l.wheel.advance(r.l.tick, r.l.alarmFired)
+		r.l.wheel.Advance(r.l.tick, r.l.alarmFired)
 		r.settle()
 	}
 }

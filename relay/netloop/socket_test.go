@@ -35,8 +35,8 @@ func TestSockets(t *testing.T) {
 		until := func(readable bool) {
 			t.Helper()
 			for deadline := time.Now().Add(10 * time.Second); ; {
-				if !l.inbox.sleep() {
-					for _, task := range l.inbox.take() {
+				if !l.inbox.Sleep() {
+					for _, task := range l.inbox.Take() {
 						switch task.(type) {
 						case *becameReadable:
 							if readable {
@@ -58,7 +58,7 @@ func TestSockets(t *testing.T) {
 				if err := l.poll.wait(100 * time.Millisecond); err != nil {
 					t.Fatal(err)
 				}
-				l.inbox.wakeUp()
+				l.inbox.WakeUp()
 				if readable && c.queued&toRead != 0 || !readable && !portable && len(c.unsent) == 0 {
 					return
 				}
@@ -148,7 +148,7 @@ func TestSocketSeesTheEnd(t *testing.T) {
 		}
 		got := ""
 		wait(t, "the end", func() bool {
-			l.inbox.take()
+			l.inbox.Take()
 			if err := l.poll.wait(time.Millisecond); err != nil {
 				t.Fatal(err)
 			}

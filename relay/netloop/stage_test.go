@@ -10,7 +10,7 @@ import (
 // what is measured is the engine.
 type stage struct {
 	engine *Engine
-	fanout *fanout
+	fanout *streamFanout
 	event  []byte
 	seq    atomic.Uint64
 	open   atomic.Int64
@@ -18,7 +18,7 @@ type stage struct {
 }
 
 func newStage(e *Engine) *stage {
-	return &stage{engine: e, fanout: e.NewFanout(0).(*fanout), event: append(bytes.Repeat([]byte("x"), 199), '\n')}
+	return &stage{engine: e, fanout: e.NewFanout(0).(*streamFanout), event: append(bytes.Repeat([]byte("x"), 199), '\n')}
 }
 
 func (g *stage) send() {

@@ -5,6 +5,7 @@ import (
 	"unsafe"
 
 	"freshet/relay/h2"
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
 
@@ -16,8 +17,8 @@ type stream struct {
 	body   push.Body  // nil = the stream is over
 	head   []byte     // the header, to be sent first; nil once sent
 	next   *stream    // in conn.waiting
-	member            // its first place in a group; no group = it follows no fanout
-	since  tick       // when it last sent something, or was blocked
+	member fanout.Member[*stream]
+	since  tick // when it last sent something, or was blocked
 	flags  streamFlags
 }
 
@@ -77,12 +78,13 @@ func (c *conn) join(s *stream, body push.Body, head []byte, fanouts []push.Fanou
 	s.body, s.head = body, head
 	s.flags |= subscriber
 	s.since = l.tick
+	filter := fanout.FilterOf(body)
 	for _, f := range fanouts {
-		c.follow(s, &f.(*fanout).parts[l.id])
+		l.fanouts.Follow(s, &c.groups, f.(*streamFanout).Part(l.id), filter)
 	}
 	l.count.Subscribers++
 	if l.heartbeat > 0 {
-		l.wheel.setBefore(&c.alarm, l.tick+l.heartbeat+c.spread())
+		l.wheel.SetBefore(&c.alarm, l.tick+l.heartbeat+c.spread())
 	}
 	c.wait(s)
 }
@@ -98,10 +100,10 @@ func (c *conn) drop(s *stream, cause error) {
 	if c.streams == 0 {
 		c.since = l.tick
 		if c.phase == open && c.http2 != nil {
-			l.wheel.setBefore(&c.alarm, l.tick+l.idle)
+			l.wheel.SetBefore(&c.alarm, l.tick+l.idle)
 		}
 	}
-	c.unfollow(s)
+	l.fanouts.Unfollow(s)
 	if c.only == s {
 		c.only = nil
 	}
@@ -115,7 +117,7 @@ func (c *conn) drop(s *stream, cause error) {
 	}
 }
 
-// bodyOf returns the address of s's body, for group.warm.
+// bodyOf returns the address of s's body, for loop.warm.
 func bodyOf(s *stream) *byte {
 	if b := (*[2]*byte)(unsafe.Pointer(&s.body))[1]; b != nil {
 		return b

@@ -229,7 +229,7 @@ func TestComingAndGoing(t *testing.T) {
 	}
 	close(stop)
 	wait(t, "all to be gone", func() bool { return g.open.Load() == 0 })
-	if n := g.fanout.size(); n != 0 {
+	if n := g.fanout.Len(); n != 0 {
 		t.Errorf("%d streams are left", n)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"freshet/relay/internal/fanout"
 )
 
 // Blocking is the engine for requests that another server brings, such as one under httptest: Take returns when the stream is over,
@@ -32,7 +34,8 @@ const chunk = 32 << 10
 // Take writes the stream.
 func (b *Blocking) Take(w http.ResponseWriter, r *http.Request, body Body, fanouts ...Fanout) error {
 	control := http.NewResponseController(w)
-	awake := make(Signal, 1)
+	awake := &filteredSignal{Signal: make(Signal, 1)}
+	awake.filter.Store(fanout.FilterOf(body))
 	for _, f := range fanouts {
 		defer f.(*Wakers).Add(awake)()
 	}
@@ -62,7 +65,7 @@ func (b *Blocking) Take(w http.ResponseWriter, r *http.Request, body Body, fanou
 				break
 			}
 			select {
-			case <-awake:
+			case <-awake.Signal:
 			case <-silence.C:
 				err = write(body.Heartbeat(chunk))
 			case <-r.Context().Done():

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"freshet/relay/internal/fanout"
 )
 
 // lines is a Body that sends what it is told.
@@ -80,6 +82,29 @@ func TestBlocking(t *testing.T) {
 		for i, f := range fanouts {
 			if f.(*Wakers).all != nil {
 				t.Errorf("fanout %d has a stream still", i)
+			}
+		}
+	})
+}
+
+type filteredLines struct{ lines }
+
+func (*filteredLines) WakeFilter() *fanout.Filter { return fanout.NewFilter([]string{"a"}, nil) }
+
+func TestBlockingWakesByKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := NewBlocking(time.Minute, time.Hour)
+		go e.Run(t.Context())
+		f, b := e.NewFanout(0), &filteredLines{lines{next: make(chan string, 1)}}
+		w := &recorder{ResponseRecorder: httptest.NewRecorder()}
+		go e.Take(w, httptest.NewRequest("GET", "/", nil), b, f)
+		synctest.Wait()
+		b.next <- "line"
+		for _, step := range []struct{ key, want string }{{"b", ""}, {"", ""}, {"a", "line"}} {
+			fanout.WakeKey(f, []byte(step.key))
+			synctest.Wait()
+			if w.text() != step.want {
+				t.Errorf("sent %q after key %q, want %q", w.text(), step.key, step.want)
 			}
 		}
 	})

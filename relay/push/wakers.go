@@ -1,6 +1,11 @@
 package push
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+
+	"freshet/relay/internal/fanout"
+)
 
 // Wakers is a Fanout of others, which come and go. The zero value has none.
 type Wakers struct {
@@ -31,6 +36,27 @@ func (ws *Wakers) Wake() {
 	defer ws.mu.Unlock()
 	for w := range ws.all {
 		w.Wake()
+	}
+}
+
+// WakeKey announces an event with that key. It skips the streams whose filter does not match.
+func (ws *Wakers) WakeKey(key []byte) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for w := range ws.all {
+		fanout.WakeKey(w, key)
+	}
+}
+
+// A filteredSignal wakes the goroutine of a stream that may have a key filter.
+type filteredSignal struct {
+	Signal
+	filter atomic.Pointer[fanout.Filter]
+}
+
+func (s *filteredSignal) WakeKey(key []byte) {
+	if s.filter.Load().Matches(key) {
+		s.Wake()
 	}
 }
 

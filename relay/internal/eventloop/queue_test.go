@@ -1,36 +1,35 @@
-package netloop
+package eventloop
 
 import (
 	"sync"
 	"testing"
-	"time"
 
 	"pgregory.net/rapid"
 )
 
 func TestQueueModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		var q queue[int]
+		var q Queue[int]
 		var model []int
 		n := 0
 		rt.Repeat(map[string]func(*rapid.T){
 			"push": func(*rapid.T) {
 				n++
-				q.push(n)
+				q.Push(n)
 				model = append(model, n)
 			},
 			"pop": func(rt *rapid.T) {
 				if len(model) == 0 {
 					return
 				}
-				if got := q.pop(); got != model[0] {
+				if got := q.Pop(); got != model[0] {
 					rt.Fatalf("popped %d, want %d", got, model[0])
 				}
 				model = model[1:]
 			},
 			"": func(rt *rapid.T) {
-				if q.len() != len(model) {
-					rt.Fatalf("length %d, want %d", q.len(), len(model))
+				if q.Len() != len(model) {
+					rt.Fatalf("length %d, want %d", q.Len(), len(model))
 				}
 			},
 		})
@@ -40,10 +39,10 @@ func TestQueueModel(t *testing.T) {
 // A long queue whose array is full is not moved for each item.
 func TestQueueIsSeldomMoved(t *testing.T) {
 	const long = 10_000
-	q := queue[int]{items: make([]int, long)}
+	q := Queue[int]{items: make([]int, long)}
 	moves := 0
 	for range long {
-		q.push(q.pop())
+		q.Push(q.Pop())
 		if q.head <= 1 {
 			moves++
 		}
@@ -55,49 +54,30 @@ func TestQueueIsSeldomMoved(t *testing.T) {
 
 // A queue that never runs empty must not grow for ever.
 func TestQueueReusesItsArray(t *testing.T) {
-	var q queue[int]
+	var q Queue[int]
 	for i := range 100000 {
-		q.push(i)
+		q.Push(i)
 		if i > 10 {
-			q.pop()
+			q.Pop()
 		}
 	}
 	if cap(q.items) > 100 {
-		t.Errorf("an array of %d for %d items", cap(q.items), q.len())
+		t.Errorf("an array of %d for %d items", cap(q.items), q.Len())
 	}
-}
-
-func TestPartHeap(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		var h partHeap
-		for _, due := range rapid.SliceOf(rapid.IntRange(0, 50)).Draw(rt, "due") {
-			h.push(&part{due: time.Duration(due)})
-		}
-		last := time.Duration(-1)
-		for len(h) > 0 {
-			p := h.pop()
-			if p.due < last {
-				rt.Fatalf("%v after %v", p.due, last)
-			}
-			last = p.due
-		}
-	})
 }
 
 type numbered struct{ from, n int }
 
-func (numbered) run(*loop) {}
-
 // Nothing is lost, each sender's order is kept, and a loop that rests is woken.
 func TestInbox(t *testing.T) {
-	var b inbox
+	var b Inbox[numbered]
 	wake := make(chan struct{}, 1)
 	const senders, each = 4, 5000
 	var wg sync.WaitGroup
 	for from := range senders {
 		wg.Go(func() {
 			for n := range each {
-				if b.push(numbered{from, n}) {
+				if b.Push(numbered{from, n}) {
 					select {
 					case wake <- struct{}{}:
 					default:
@@ -109,11 +89,10 @@ func TestInbox(t *testing.T) {
 	}
 	var next [senders]int
 	for got := 0; got < senders*each; {
-		if b.sleep() {
+		if b.Sleep() {
 			<-wake
 		}
-		for _, task := range b.take() {
-			m := task.(numbered)
+		for _, m := range b.Take() {
 			if m.n != next[m.from] {
 				t.Fatalf("sender %d: %d, want %d", m.from, m.n, next[m.from])
 			}
@@ -122,13 +101,13 @@ func TestInbox(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	if b.push(numbered{}) {
+	if b.Push(numbered{}) {
 		t.Error("a loop that is awake is woken")
 	}
-	b.take()
-	b.sleep()
-	b.wakeUp()
-	if b.push(numbered{}) {
+	b.Take()
+	b.Sleep()
+	b.WakeUp()
+	if b.Push(numbered{}) {
 		t.Error("a loop that has risen is woken")
 	}
 }
