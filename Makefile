@@ -7,7 +7,15 @@ ATTACK   ?= 30s
 TIMEOUT  ?= 15m
 ARGS     ?=
 
-H2SPEC      := github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible
+PREFIX    ?= /usr/local
+INSTALLED  = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))/bin
+DIST      ?= $(BIN)/dist
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+
+# Concurrent packages whose tests are quick under the race detector.
+QUICK := ./ringbuf ./relay/access ./relay/audience ./relay/clients ./relay/push ./relay/topic ./relay/internal/... ./cluster/history ./cmd/freshet/feeds
+
+NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 NATS        := github.com/nats-io/natscli/nats@v0.5.1
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.8.0
@@ -29,10 +37,25 @@ build: ## build bin/freshet, a static binary that says which commit it is of
 	@echo "building bin/freshet, which takes a while the first time"
 	@CGO_ENABLED=0 go build -trimpath -buildvcs=auto -o $(BIN)/freshet ./cmd/freshet
 
+.PHONY: install
+install: build ## install the binary as PREFIX/bin/freshet (PREFIX=/usr/local)
+	mkdir -p "$(INSTALLED)" && install -m 755 $(BIN)/freshet "$(INSTALLED)/freshet"
+
+.PHONY: uninstall
+uninstall: ## remove what install has installed
+	rm -f "$(INSTALLED)/freshet"
+
 .PHONY: archive
-archive: build ## pack bin/freshet.tar.gz: the program, its unit and configuration, and the handbooks
-	@tar czf $(BIN)/freshet.tar.gz --exclude='*_test.go' --exclude='deploy/go.*' --exclude=deploy/internal --transform 's,^,freshet/,' \
-		-C $(BIN) freshet -C $(CURDIR)/deploy/systemd freshet.service freshet.yaml -C $(CURDIR) deploy README.md docs origin/resumable-stream
+archive: build ## pack bin/freshet.tar.gz for this platform: binary, unit, configuration and manual
+	@deploy/dist/pack archive $(BIN)/freshet $(BIN)/freshet.tar.gz
+
+.PHONY: dist
+dist: $(BIN)/nfpm ## write archives, .deb files, the npm package and checksums to bin/dist
+	@deploy/dist/pack all "$(DIST)" $(PLATFORMS)
+
+.PHONY: docs
+docs: ## regenerate the CLI and configuration references
+	go test -run '^TestManualIsGenerated$$' ./cmd/freshet -manual.update
 
 .PHONY: run
 run: build ## run the demo: three relays, live matches and tickers, and a page (ARGS="..." passes flags)
@@ -46,6 +69,10 @@ test: tools build ## run every test, with what they need installed first
 .PHONY: race
 race: tools ## run every test under the race detector
 	go test -race -timeout $(TIMEOUT) ./...
+
+.PHONY: quickrace
+quickrace: tools ## run the quick concurrent packages under the race detector
+	go test -race -timeout $(TIMEOUT) $(QUICK)
 
 .PHONY: bench
 bench: build ## compare freshet with the kernel's own cost, then run the micro benchmarks (ARGS="..." passes flags)
@@ -75,18 +102,20 @@ fuzz: ## fuzz each target for FUZZTIME (20s)
 	done
 
 .PHONY: lint
-lint: ## gofmt, vet, staticcheck, and govulncheck where its data can be reached
-	@unformatted=$$(git ls-files -co --exclude-standard '*.go' | xargs gofmt -l); \
+lint: .ci/node_modules/.package-lock.json ## gofmt, vet, staticcheck, ESLint, tsc, and govulncheck where its data can be reached
+	@unformatted=$$(gofmt -l cmd relay origin cluster ringbuf deploy); \
 		[ -z "$$unformatted" ] || { echo "not gofmt-ed:"; echo "$$unformatted"; exit 1; }
 	go vet ./... && cd deploy && go vet ./...
 	go run $(STATICCHECK) ./... && cd deploy && go run $(STATICCHECK) ./...
+	.ci/node_modules/.bin/eslint --config .ci/eslint.config.mjs .
+	.ci/node_modules/.bin/tsc --project .ci
 	@if out=$$(go run $(GOVULNCHECK) ./... 2>&1); then echo "govulncheck: nothing known"; \
 	elif echo "$$out" | grep -q -e 'fetching vulnerabilities' -e 'dial tcp' -e 'Forbidden'; then \
 		echo "govulncheck: not run, its data cannot be reached from here"; \
 	else echo "$$out"; exit 1; fi
 
 .PHONY: tools
-tools: $(BIN)/h2spec $(BIN)/nats $(BIN)/servers/.unpacked $(CLIENTS)/node_modules/.package-lock.json
+tools: .ci/node_modules/.package-lock.json $(BIN)/nfpm $(BIN)/h2spec $(BIN)/nats $(BIN)/servers/.unpacked $(CLIENTS)/node_modules/.package-lock.json
 
 # Quiet where everything is there; else as root, or through sudo.
 .PHONY: packages
@@ -102,8 +131,11 @@ packages:
 		|| { cat $$log; echo "could not install$$missing, which the tests need"; exit 1; }; \
 	rm -f $$log
 
-$(BIN)/h2spec:
-	@GOBIN=$(BIN) go install $(H2SPEC)
+$(BIN)/h2spec: .ci/h2spec/go.mod
+	@GOBIN=$(BIN) go -C .ci/h2spec install tool
+
+$(BIN)/nfpm:
+	@GOBIN=$(BIN) CGO_ENABLED=0 go install -trimpath $(NFPM)
 
 $(BIN)/nats:
 	@GOBIN=$(BIN) go install $(NATS)
@@ -123,11 +155,11 @@ $(BIN)/servers/.unpacked: Makefile | packages
 		done; \
 	done; touch $@
 
-$(CLIENTS)/node_modules/.package-lock.json: $(CLIENTS)/package-lock.json | packages
-	@npm ci --prefix $(CLIENTS) --silent --no-audit --no-fund && touch $@
+%/node_modules/.package-lock.json: %/package-lock.json | packages
+	@npm ci --prefix $* --silent --no-audit --no-fund && touch $@
 
 tools: packages
 
 .PHONY: clean
 clean: ## remove what was built and installed here
-	rm -rf $(BIN) $(CLIENTS)/node_modules
+	rm -rf $(BIN) $(CLIENTS)/node_modules .ci/node_modules

@@ -130,7 +130,8 @@ class Following {
 
   #changed(topic) {
     topic.snapshot = null;
-    this.#notification ??= setTimeout(() => {
+    if (this.#notification) return;
+    this.#notification = setTimeout(() => {
       this.#notification = null;
       if (!this.#closed.signal.aborted || isFinal(this.#status)) this.#emit("freshet.change");
     }, 16);

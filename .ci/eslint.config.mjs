@@ -1,0 +1,16 @@
+// Paths are relative to the repository's root, where "make lint" runs ESLint.
+import js from "@eslint/js";
+import globals from "globals";
+
+export default [
+  {
+    ignores: [
+      "bin/",
+      // Older than this check.
+      "cmd/freshet/demo/page/{draw,page,relays,stream}.js",
+      "origin/resumable-stream/index.js",
+    ],
+  },
+  js.configs.recommended,
+  { languageOptions: { globals: { ...globals.browser, ...globals.node } } },
+];

@@ -1,0 +1,16 @@
+# The Debian package. The script "pack" sets the variables.
+name: freshet
+arch: ${ARCH}
+version: ${VERSION}
+section: net
+maintainer: freshet maintainers
+description: Edge fan-out relay for Server-Sent Events
+depends: [passwd]
+contents:
+  - {src: "${BINARY}", dst: /usr/bin/freshet, expand: true, file_info: {mode: 0755}}
+  - {src: "${UNIT}", dst: /usr/lib/systemd/system/freshet.service, expand: true}
+  - {src: deploy/systemd/freshet.yaml, dst: /etc/freshet/freshet.yaml, type: config|noreplace}
+  - {src: docs, dst: /usr/share/doc/freshet, type: tree}
+scripts:
+  postinstall: deploy/dist/postinstall
+  preremove: deploy/dist/preremove
