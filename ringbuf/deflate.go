@@ -163,7 +163,7 @@ func (d *Deflater) borrow(owner *deflated, seq uint64) *coder {
 		}
 		if d.coders < d.minCoders || d.coders < d.maxCoders && d.reserve(coderSize) {
 			d.coders++
-			k := &coder{dictionary: make([]byte, d.dictionarySize())}
+			k := &coder{}
 			k.writer, _ = flate.NewWriter(k, d.level) // the level was checked
 			return k
 		}
@@ -218,8 +218,11 @@ func (d *Deflater) giveBack(k *coder) {
 func (d *Deflater) encode(k *coder, owner *deflated, v *view, seq uint64) (out []byte, need int) {
 	s, i := v.entry(seq)
 	text, heartbeats := s.text(i), s.heartbeats(i)
-	if k.owner != owner || k.next != seq || k.remembered > d.window || heartbeats > 0 {
-		dictionary := v.textBefore(k.dictionary, seq)
+	window := int(owner.window.Load())
+	if k.owner != owner || k.next != seq || k.remembered > window || heartbeats > 0 {
+		size := dictionarySize(window)
+		k.dictionary = slices.Grow(k.dictionary[:0], size)
+		dictionary := v.textBefore(k.dictionary[:size], seq)
 		k.writer.ResetDict(k, dictionary)
 		k.owner, k.remembered = owner, len(dictionary)
 	}
@@ -238,7 +241,7 @@ func (d *Deflater) encode(k *coder, owner *deflated, v *view, seq uint64) (out [
 }
 
 // dictionarySize returns the length of a dictionary. The rest of the window is for events that follow it.
-func (d *Deflater) dictionarySize() int { return d.window * 5 / 8 }
+func dictionarySize(window int) int { return window * 5 / 8 }
 
 // textBefore returns the text of the compressed log before the event seq, as much as fits in buf. It fills buf from the
 // end. The text begins at the oldest event that v has, or after a silence with MostHeartbeats.

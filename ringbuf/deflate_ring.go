@@ -1,6 +1,7 @@
 package ringbuf
 
 import (
+	"cmp"
 	"math"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,8 @@ type deflated struct {
 	sum       atomic.Pointer[LogSum]   // see sumAt
 	silence   atomic.Uint64            // since the newest event; see packSilence
 	listeners atomic.Int64
+	window    atomic.Int32 // how far back new events can refer, in bytes
+	reach     atomic.Int32 // the largest window so far
 
 	fillToken chan struct{} // holds a token while a reader compresses older events
 
@@ -50,6 +53,7 @@ func (r *Ring) StartDeflated(d *Deflater, c Cursor, timeout <-chan time.Time) {
 	if p == nil {
 		p = &deflated{deflater: d, fillToken: make(chan struct{}, 1)}
 		p.packs.Store(new(packs))
+		p.setWindow(r.window)
 		p.silence.Store(packSilence(head, 0))
 		r.deflated.Store(p)
 	}
@@ -63,6 +67,25 @@ func (r *Ring) StartDeflated(d *Deflater, c Cursor, timeout <-chan time.Time) {
 	v := r.view.Load()
 	r.mu.Unlock()
 	p.fill(r, v, c.after+1, head, timeout)
+}
+
+// SetWindow overrides Compression.Window for the events that this ring compresses from now on; 0 =
+// the Deflater's. A value out of range is clamped.
+func (r *Ring) SetWindow(bytes int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.window = 0; bytes > 0 {
+		r.window = int32(min(max(bytes, minWindow), MostWindow))
+	}
+	if p := r.deflated.Load(); p != nil {
+		p.setWindow(r.window)
+	}
+}
+
+func (p *deflated) setWindow(bytes int32) {
+	bytes = cmp.Or(bytes, int32(p.deflater.window))
+	p.reach.Store(max(p.reach.Load(), bytes)) // first: no event may refer further than readers expect
+	p.window.Store(bytes)
 }
 
 // StopDeflated ends one call of StartDeflated. It does not block.
@@ -184,7 +207,7 @@ func (p *deflated) append(seq uint64, b []byte, need int) bool {
 // that begins there gets them as text anyway. Only one goroutine does this for a ring; the others wait for it.
 func (p *deflated) fill(r *Ring, v *view, first, last uint64, timeout <-chan time.Time) {
 	first = max(first, r.oldest.Load())
-	for skip := p.deflater.dictionarySize(); skip > 0 && first <= last; first++ {
+	for skip := dictionarySize(int(p.window.Load())); skip > 0 && first <= last; first++ {
 		if first < r.oldest.Load() || !v.holds(first) {
 			return
 		}
@@ -350,7 +373,8 @@ func (r *Ring) NextDeflated(c *Cursor, heartbeats, common, max int) (run []byte,
 	if have != nil {
 		at := int(seq - have.first)
 		start := have.start(at) + heartbeats*len(HeartbeatBlock)
-		if common >= p.deflater.window {
+		reach := int(p.reach.Load())
+		if common >= reach {
 			// No event refers to more than the reader has.
 			last := min(have.last(at, int(have.n.Load()), max), at+int(done-seq))
 			stop := have.stop(last)
@@ -364,7 +388,7 @@ func (r *Ring) NextDeflated(c *Cursor, heartbeats, common, max int) (run []byte,
 			c.after++
 			return have.buf[start:stop:stop], true, 1, missing + len(s.text(i)), 0
 		}
-		max = min(max, p.deflater.window-common)
+		max = min(max, reach-common)
 	} else if next > 0 {
 		n = min(n, int(next-s.first))
 	}

@@ -565,7 +565,7 @@ func TestBusyRingKeepsItsCoder(t *testing.T) {
 	relearnt := 0
 	for seq := first; seq < first+n; seq++ {
 		p, _ := busy.deflated.Load().packs.Load().find(seq)
-		if need := p.need(int(seq - p.first)); need <= d.dictionarySize() {
+		if need := p.need(int(seq - p.first)); need <= dictionarySize(d.window) {
 			relearnt++
 		}
 	}

@@ -26,12 +26,13 @@
 // these can use it. A [Deflater] compresses the events of many rings, within a limit of memory.
 //
 // An event can have a key, which says what it is about. The newest event of each key is the log's state
-// ([Ring.State]). It stays when the ring evicts the event.
+// ([Ring.Changes]). It stays when the ring evicts the event. A state that has lost keys says so
+// ([Ring.Partial]). An index by key serves readers of a few keys ([Ring.Select]).
 //
-// The package starts no goroutine and reads no clock. Methods that change the ring (Append, AppendAll, Begin,
-// Expire, Trim, Forget, SetState, Watch, StartDeflated) lock a mutex, and can be called from any goroutine.
-// Methods that read it, except State, Keys and Bytes, lock nothing and never wait for a writer. On the way from the ring to the socket they
-// allocate nothing.
+// The package starts no goroutine and reads no clock. Methods that change the ring lock a mutex, and
+// can be called from any goroutine. Readers of the log lock nothing and never wait for a writer;
+// readers of the state and the index share a read lock for a bounded amount of work. On the way
+// from the ring to the socket they allocate nothing.
 //
 // The ring never shows more events than [Limits] allow. Its memory can exceed them by one segment. It can
 // tell an evicted event from one that it never had. The head, the lineage and the id of the newest event stay

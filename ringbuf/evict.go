@@ -38,7 +38,12 @@ func (r *Ring) evict() {
 	oldest := r.oldest.Load()
 	s, i := v.entry(oldest)
 	size := s.stop(i) - s.start(i)
-	r.keep(s, i, oldest)
+	if keys := r.state.Load(); keys != nil {
+		keys.mu.Lock()
+		defer keys.mu.Unlock() // its readers must see oldest move with it
+		keys.evict(oldest, func() Event { return s.event(i, v.lineage.at(oldest)) })
+		keys.limit(&r.limits)
+	}
 	r.oldest.Store(oldest + 1)
 	r.bytes.Add(-int64(size))
 }
@@ -124,8 +129,7 @@ func (r *Ring) Trim(target int) int {
 		r.dropSegments()
 	}
 	if r.Footprint() > target {
-		r.dropState()
-		r.updateFootprint()
+		r.dropState(Everything)
 	}
 	r.dropDeflated(r.oldest.Load())
 	return before - r.Footprint()
@@ -145,10 +149,38 @@ func (r *Ring) EvictTo(seq uint64) {
 	for r.count() > 0 && r.oldest.Load() <= seq {
 		r.evict()
 	}
+	r.freeEvicted()
+}
+
+func (r *Ring) freeEvicted() {
 	r.dropSegments()
 	r.compactSparse()
 	r.dropDeflated(r.oldest.Load())
 	r.updateFootprint()
+}
+
+// Limits returns the ring's current limits.
+func (r *Ring) Limits() Limits {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.limits
+}
+
+// SetLimits changes the limits, and evicts what exceeds them. Age applies from the next Append or
+// Expire.
+func (r *Ring) SetLimits(l Limits) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.limits = l
+	if s := r.state.Load(); s != nil {
+		s.mu.Lock()
+		s.limit(&l)
+		s.mu.Unlock()
+	}
+	for r.count() > 1 && (l.Events > 0 && r.count() > l.Events || l.Bytes > 0 && r.size() > l.Bytes) {
+		r.evict()
+	}
+	r.freeEvicted()
 }
 
 // Forget evicts all events and the state, and returns how many bytes of memory it has freed. The ring still knows the

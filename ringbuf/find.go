@@ -14,6 +14,21 @@ const (
 // after the event if it is Known, before the oldest event if it is Evicted or Unknown, after the newest event
 // if it is Ahead.
 func (r *Ring) Find(id string) (Cursor, Found) {
+	c, found := r.locate(id)
+	if found == Known {
+		return r.resume(c.after)
+	}
+	return c, found
+}
+
+// Locate returns the place after the event with this position or id, even if later events are
+// evicted. ok is false where Find reports Ahead or Unknown.
+func (r *Ring) Locate(id string) (c Cursor, ok bool) {
+	c, found := r.locate(id)
+	return c, found == Known
+}
+
+func (r *Ring) locate(id string) (Cursor, Found) {
 	at, isPosition := parsePosition(id)
 	head := r.head.Load()
 	v := r.view.Load()
@@ -25,12 +40,12 @@ func (r *Ring) Find(id string) (Cursor, Found) {
 			case at.Seq > head:
 				return r.Latest(), Ahead
 			}
-			return r.resume(at.Seq)
+			return Cursor{after: at.Seq}, Known
 		}
 	}
 	if id != "" {
 		if seq, ok := r.lookup(v, head, id, hashID(id)); ok {
-			return r.resume(seq)
+			return Cursor{after: seq}, Known
 		}
 	}
 	if newest := v.lineage.newest(); isPosition && at.Epoch > newest && at.Seq > head {

@@ -46,9 +46,6 @@ type Entry struct {
 
 // A Ring is the log of one topic. Make one with New.
 type Ring struct {
-	// Static after construction.
-	limits Limits
-
 	// Read by anybody, written under mu. An event is visible once head has reached it. Writers store a view
 	// that has the event before they store head, and store oldest before they remove older events from the
 	// view. Readers load head, view and oldest in this order.
@@ -61,14 +58,17 @@ type Ring struct {
 	watchers  atomic.Pointer[[]*watcher]
 	deflated  atomic.Pointer[deflated] // nil = no subscriber wanted compressed events yet
 
+	state      atomic.Pointer[state] // nil = no event had a key
+	unindexed  atomic.Uint64         // without a state: events up to here may have had any key
 	hasKeys    atomic.Bool
 	superseded atomic.Uint64 // an older event with the id of the one that becomes visible next; see search
 
 	// mu is held by the writer. Readers never lock it.
 	mu       sync.Mutex
-	segBytes int    // memory of the view's segments
-	newest   int64  // commit time of the newest event; Unix milliseconds
-	state    *state // nil = no event had a key
+	segBytes int   // memory of the view's segments
+	newest   int64 // commit time of the newest event; Unix milliseconds
+	limits   Limits
+	window   int32 // see SetWindow
 }
 
 // New returns an empty ring. Its next event comes after head, in the same epoch. For a new topic, head is {epoch, 0}.
@@ -83,6 +83,7 @@ func New(limits Limits, head Position, branches ...Branch) *Ring {
 	}
 	r.head.Store(head.Seq)
 	r.oldest.Store(head.Seq + 1)
+	r.unindexed.Store(head.Seq)
 	r.publish(view{lineage: l})
 	return r
 }
@@ -161,7 +162,7 @@ func (r *Ring) append(e *Entry, rest int) {
 	}
 
 	size := len(e.Body) + len(id) + idOverhead
-	r.noteKey(e.Body, seq, size)
+	r.index(e.Body, seq, size)
 	r.makeRoom(size, ms)
 	heartbeats := 0
 	if p := r.deflated.Load(); p != nil {
@@ -179,7 +180,7 @@ func (r *Ring) append(e *Entry, rest int) {
 	}
 	r.head.Store(seq)
 	r.dropSegments()
-	if r.state != nil {
+	if r.state.Load() != nil {
 		r.updateFootprint()
 	}
 }
@@ -274,7 +275,7 @@ func (r *Ring) publish(next view) {
 
 // updateFootprint counts the memory that the ring holds.
 func (r *Ring) updateFootprint() {
-	n := int(unsafe.Sizeof(*r)) + r.segBytes + r.view.Load().footprint() + r.state.footprint()
+	n := int(unsafe.Sizeof(*r)) + r.segBytes + r.view.Load().footprint() + r.state.Load().footprint()
 	if w := r.watchers.Load(); w != nil {
 		n += watchersFootprint(*w)
 	}
@@ -303,8 +304,8 @@ func (r *Ring) Bytes() int {
 
 func (r *Ring) size() int {
 	size := int(r.bytes.Load())
-	if r.state != nil {
-		size += r.state.copied
+	if s := r.state.Load(); s != nil {
+		size += s.values.copied
 	}
 	return size
 }

@@ -2,130 +2,291 @@ package ringbuf
 
 import (
 	"bytes"
-	"container/list"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
 	"unsafe"
 )
 
-// A state has the newest event of each key of a log. It outlives the ring's events: when one of its events is evicted,
-// the state keeps a copy.
+// A state is the log compacted by key: each key's newest event, which is a value or a tombstone.
+// It outlives the ring's events: when one of its events is evicted, the state keeps a copy.
 //
-//	state   k1@3  k4@5  | k2@9  k3@12       least recently changed first
-//	        copies      | in the ring
+//	order   k1@3  (k2@4)  k4@5 | (k3@8)  k2@9  k3@12        ( ) superseded
+//	        evicted: copies    | inRing
 //
-// The state depends only on the log and its limits, not on what was evicted. So all relays that have the log have the
-// same state. The ring's mu guards all of it.
+// After a snapshot (see MarkSnapshot) nothing is compacted: every event is a value, until the next
+// snapshot comes or the limits are exceeded.
+//
+// The values depend only on the log and its limits, not on which events were evicted. So all relays
+// that have the log have the same ones, unless one has called DropState.
 type state struct {
-	byKey  map[string]*list.Element
-	order  list.List     // of *keyed, in the order of the log
-	inRing *list.Element // the first whose event the ring has; nil = none
+	// The state is partial while lostBefore > restated.
+	lostBefore atomic.Uint64 // values before this sequence may be missing
+	restated   atomic.Uint64 // events before this sequence do not matter to the state
 
-	bytes  int // size of all its events
-	copied int // size of those that are copies
+	// Writers hold the ring's mu and this one, briefly. Readers hold this one only.
+	mu sync.RWMutex
+	keyIndex
+	order  []slot // ascending by sequence
+	inRing int    // index of the first slot whose event the ring has
+	unused int    // superseded slots before inRing
+
+	values     tally
+	tombstones tally
+	snapshot   bool   // the first value is a snapshot
+	unkeyed    uint64 // the newest evicted event that has no key and is not a value
 }
 
-// keyed is the newest event of one key.
-type keyed struct {
-	key  string
-	seq  uint64
-	size int
-	copy *Event // nil = the ring has the event
+// A slot is an event that has a key, is a control event, or follows a snapshot.
+type slot struct {
+	seq    uint64
+	record *keyed // nil = the event has no key
+	copy   *Event // nil = the ring has the event, or it is superseded
+	size   uint32 // as subscribers get it
+	role   role
+	remove bool // the event removes its key
 }
 
-// A state takes at most 1/stateShare of Limits.Bytes. The rest is for the log.
-const stateShare = 2
+type role uint8
 
-// KeyOf returns the key of an event, as package sse writes it, and whether the event removes the key. It returns nil
-// if the event has none.
-func KeyOf(body []byte) (key []byte, remove bool) {
-	if bytes.HasPrefix(body, []byte("event: ")) {
-		_, body, _ = bytes.Cut(body, []byte("\n"))
+const (
+	superseded role = iota
+	value
+	tombstone
+)
+
+// A tally counts the slots of one role.
+type tally struct {
+	count, bytes   int
+	copies, copied int // count and bytes of those that are evicted
+	first          int // no earlier slot has the role
+}
+
+const (
+	stateShare     = 2 // values take at most 1/stateShare of Limits.Bytes; the rest is for the log
+	tombstoneShare = 8 // evicted tombstones take at most this share, in addition to Limits.Bytes
+)
+
+func newState(floor, unkeyed uint64) *state {
+	s := &state{unkeyed: unkeyed}
+	s.id, s.floor = indexIDs.Add(1), floor
+	s.control = keyed{slot: noSlot, newest: floor, evicted: floor}
+	return s
+}
+
+// ensureState returns the state, which exists from its first use. The caller holds r.mu.
+func (r *Ring) ensureState() *state {
+	s := r.state.Load()
+	if s == nil {
+		s = newState(r.unindexed.Load(), r.oldest.Load()-1)
+		r.state.Store(s)
 	}
-	body, found := bytes.CutPrefix(body, []byte("key: "))
-	if !found {
-		return nil, false
-	}
-	key, body, _ = bytes.Cut(body, []byte("\n"))
-	return key, bytes.HasPrefix(body, []byte("remove: true\n"))
+	return s
 }
 
-// noteKey makes an appended event the newest of its key, if it has one. size is the event's size as subscribers get it.
-func (r *Ring) noteKey(body []byte, seq uint64, size int) {
-	key, remove := KeyOf(body)
-	if len(key) == 0 || r.limits.Keys <= 0 {
+// index adds an event to the state, just before it becomes visible.
+func (r *Ring) index(body []byte, seq uint64, size int) {
+	h := headerOf(body)
+	if s := r.state.Load(); h.isPlain() && (s == nil || !s.snapshot) {
 		return
 	}
-	r.hasKeys.Store(true)
-	if r.state == nil {
-		r.state = &state{byKey: map[string]*list.Element{}}
+	s := r.ensureState()
+	s.mu.Lock()
+	s.add(&h, seq, size, r.limits.Keys > 0)
+	s.limit(&r.limits)
+	s.mu.Unlock()
+	if !h.control && r.limits.Keys > 0 && !r.hasKeys.Load() {
+		r.hasKeys.Store(true)
 	}
-	s := r.state
-	at := s.byKey[string(key)]
+}
+
+// add appends a slot. Unless current is set, the event is only indexed.
+func (s *state) add(h *header, seq uint64, size int, current bool) {
+	if h.snapshot && current {
+		for i := min(s.first(value), s.first(tombstone)); i < len(s.order); i++ {
+			s.supersede(i)
+		}
+		s.snapshot = true
+		raise(&s.restated, seq)
+	}
+	next := slot{seq: seq, size: uint32(size), remove: h.remove}
+	if h.control {
+		if next.record, current = &s.control, false; s.snapshot {
+			raise(&s.lostBefore, seq+1) // the origin has skipped events that follow the snapshot
+		}
+	} else if len(h.key) > 0 {
+		next.record = s.record(h.key)
+	}
 	switch {
-	case remove:
-		if at != nil {
-			r.dropKey(at)
+	case !current:
+	case s.snapshot, next.record != nil && !h.remove:
+		next.role = value
+	case next.record != nil:
+		next.role = tombstone
+	}
+	if k := next.record; k != nil {
+		if k.appended(seq); k.slot != noSlot && !s.snapshot {
+			s.supersede(int(k.slot))
 		}
-		if len(s.byKey) == 0 {
-			r.state = nil
+		if next.role != superseded {
+			k.slot = int32(len(s.order))
 		}
-		return
-	case at == nil:
-		k := &keyed{key: string(key)}
-		at = s.order.PushBack(k)
-		s.byKey[k.key] = at
-	default:
-		r.dropEvent(at)
-		s.order.MoveToBack(at)
 	}
-	k := at.Value.(*keyed)
-	k.seq, k.size = seq, size
-	s.bytes += size
-	if s.inRing == nil {
-		s.inRing = at
-	}
-	for len(s.byKey) > r.limits.Keys || r.limits.Bytes > 0 && s.bytes > r.limits.Bytes/stateShare && len(s.byKey) > 1 {
-		r.dropKey(s.order.Front())
+	s.order = append(s.order, next)
+	s.count(&next, +1)
+	if n := h.complete; n >= 0 && n <= s.values.count {
+		raise(&s.restated, seq+1-uint64(n))
 	}
 }
 
-// dropKey removes a key from the state.
-func (r *Ring) dropKey(at *list.Element) {
-	r.dropEvent(at)
-	delete(r.state.byKey, at.Value.(*keyed).key)
-	r.state.order.Remove(at)
-}
-
-// dropEvent removes the event of a key from the state.
-func (r *Ring) dropEvent(at *list.Element) {
-	s := r.state
-	if s.inRing == at {
-		s.inRing = at.Next()
-	}
-	k := at.Value.(*keyed)
-	s.bytes -= k.size
-	if k.copy != nil {
-		s.copied -= k.size
-		k.copy = nil
+// raise sets a number that has one writer to at least n.
+func raise(number *atomic.Uint64, n uint64) {
+	if n > number.Load() {
+		number.Store(n)
 	}
 }
 
-// keep copies entry i of a segment, which is about to be evicted, if it is the newest of its key.
-func (r *Ring) keep(from *segment, i int, seq uint64) {
-	s := r.state
-	if s == nil || s.inRing == nil || s.inRing.Value.(*keyed).seq != seq {
+func (s *state) tally(of role) *tally {
+	if of == value {
+		return &s.values
+	}
+	return &s.tombstones
+}
+
+// count adds a slot to the tally of its role, or subtracts it.
+func (s *state) count(e *slot, sign int) {
+	if e.role == superseded {
 		return
 	}
-	r.addCopy(from.event(i, r.view.Load().lineage.at(seq)))
+	t := s.tally(e.role)
+	t.count += sign
+	t.bytes += sign * int(e.size)
+	if e.copy != nil {
+		t.copies += sign
+		t.copied += sign * int(e.size)
+	}
 }
 
-// addCopy copies the event of the first key whose event is not copied.
-func (r *Ring) addCopy(e Event) {
-	s := r.state
-	k := s.inRing.Value.(*keyed)
-	e = e.clone()
-	k.copy = &e
-	s.copied += k.size
-	s.inRing = s.inRing.Next()
+// first returns the index of the oldest slot with a role, or len(s.order).
+func (s *state) first(of role) int {
+	t := s.tally(of)
+	for t.first < len(s.order) && s.order[t.first].role != of {
+		t.first++
+	}
+	return t.first
+}
+
+// after returns the index of the first slot after a sequence.
+func (s *state) after(seq uint64) int {
+	return sort.Search(len(s.order), func(i int) bool { return s.order[i].seq > seq })
+}
+
+// supersede takes slot i out of the state.
+func (s *state) supersede(i int) {
+	e := &s.order[i]
+	if e.role == superseded {
+		return
+	}
+	s.count(e, -1)
+	e.role, e.copy = superseded, nil
+	if k := e.record; k != nil && int(k.slot) == i {
+		k.slot = noSlot
+		s.forgetUnused(k)
+	}
+	if i < s.inRing {
+		if s.unused++; e.record == nil {
+			s.unkeyed = max(s.unkeyed, e.seq)
+		}
+	}
+}
+
+// limit drops the oldest values and tombstones that exceed the limits.
+func (s *state) limit(l *Limits) {
+	for v := &s.values; ; s.dropOldest() {
+		most := max(l.Keys, 0)
+		if s.snapshot {
+			most = max(most, l.Events)
+		}
+		if v.count <= most && (l.Bytes <= 0 || v.bytes <= l.Bytes/stateShare || v.count <= 1) {
+			break
+		}
+	}
+	for t := &s.tombstones; t.copies > max(l.Keys, 0) || l.Bytes > 0 && t.copied > l.Bytes/tombstoneShare; {
+		s.supersede(s.first(tombstone))
+	}
+	if s.unused > 8+len(s.order)/4 {
+		s.compact()
+	}
+}
+
+// dropOldest loses the oldest value. After a snapshot it falls back to compacting by key instead:
+// only each key's newest event is of any use without all that came before it.
+func (s *state) dropOldest() {
+	first := s.first(value)
+	raise(&s.lostBefore, s.order[first].seq+1)
+	if !s.snapshot {
+		s.supersede(first)
+		return
+	}
+	s.snapshot, s.tombstones.first = false, 0
+	for i := first; i < len(s.order); i++ {
+		if e := &s.order[i]; e.record == nil || int(e.record.slot) != i {
+			raise(&s.lostBefore, e.seq+1)
+			s.supersede(i)
+		} else if e.remove {
+			s.count(e, -1)
+			e.role = tombstone
+			s.count(e, +1)
+		}
+	}
+}
+
+// evict is told of each event that leaves the ring. It calls event if the state needs a copy.
+func (s *state) evict(seq uint64, event func() Event) {
+	if s.inRing == len(s.order) || s.order[s.inRing].seq != seq {
+		s.unkeyed = seq
+		return
+	}
+	e := &s.order[s.inRing]
+	s.inRing++
+	if k := e.record; k != nil {
+		k.evict(seq)
+		s.forgetUnused(k)
+	}
+	if e.role == superseded {
+		if s.unused++; e.record == nil || e.record == &s.control {
+			s.unkeyed = seq
+		}
+		return
+	}
+	kept := event().clone()
+	s.count(e, -1)
+	e.copy = &kept
+	s.count(e, +1)
+}
+
+// compact removes the unused slots.
+func (s *state) compact() {
+	kept := s.order[:0]
+	for i, e := range s.order {
+		if e.role == superseded && i < s.inRing {
+			continue
+		}
+		if e.role != superseded && e.record != nil {
+			e.record.slot = int32(len(kept))
+		}
+		kept = append(kept, e)
+	}
+	clear(s.order[len(kept):])
+	if len(kept) == 0 {
+		kept = nil
+	} else if len(kept) < cap(kept)/3 {
+		kept = slices.Clone(kept)
+	}
+	s.order, s.inRing, s.unused = kept, s.inRing-s.unused, 0
+	s.values.first, s.tombstones.first = 0, 0
+	s.shrink()
 }
 
 // clone returns the event with bytes of its own.
@@ -135,97 +296,14 @@ func (e Event) clone() Event {
 	return e
 }
 
-// A StateCursor is a reader's place in the state: just after the event of a key. The zero StateCursor is before the first.
-type StateCursor struct {
-	after uint64
-	key   string
-}
-
-// State returns the newest event of each key at c and up to upTo, in the order of the log, and moves c behind them. It
-// leaves out a key that has changed after upTo: a reader that continues there gets that event from the log. The events
-// have about max bytes together; more reports whether others follow. State locks the ring.
-func (r *Ring) State(c *StateCursor, upTo Cursor, max int) (events []Event, more bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.state == nil {
-		return nil, false
-	}
-	v := r.view.Load()
-	at := r.state.order.Front()
-	if last := r.state.byKey[c.key]; last != nil && last.Value.(*keyed).seq == c.after {
-		at = last.Next() // else that key has changed, and the place must be searched
-	}
-	for ; at != nil; at = at.Next() {
-		k := at.Value.(*keyed)
-		switch {
-		case k.seq <= c.after:
-			continue
-		case k.seq > upTo.after:
-			return events, false
-		case max <= 0:
-			return events, true
-		}
-		max -= k.size
-		c.after, c.key = k.seq, k.key
-		if k.copy != nil {
-			events = append(events, *k.copy)
-			continue
-		}
-		s, i := v.entry(k.seq)
-		events = append(events, s.event(i, v.lineage.at(k.seq)))
-	}
-	return events, false
-}
-
-// HasKeys reports whether any event of the log had a key, as far as the ring knows. That key may be removed by now.
-func (r *Ring) HasKeys() bool { return r.hasKeys.Load() }
-
-// Keys returns how many keys have a newest event.
-func (r *Ring) Keys() int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.state == nil {
-		return 0
-	}
-	return len(r.state.byKey)
-}
-
-// SetState replaces the state by that of another ring of the topic, as its State returned it. It ignores events after
-// the head, and copies events that this ring lacks.
-func (r *Ring) SetState(events []Event) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.state = nil
-	head, oldest := r.head.Load(), r.oldest.Load()
-	for _, e := range events {
-		if e.At.Seq > head {
-			break
-		}
-		if r.noteKey(e.Body, e.At.Seq, len(e.Wire)); r.state != nil && e.At.Seq < oldest {
-			r.addCopy(e)
-		}
-	}
-	r.updateFootprint()
-}
-
-// dropState frees the copies. The keys whose events the ring has stay.
-func (r *Ring) dropState() {
-	if r.state == nil {
-		return
-	}
-	for at := r.state.order.Front(); at != nil && at != r.state.inRing; at = r.state.order.Front() {
-		r.dropKey(at)
-	}
-	if len(r.state.byKey) == 0 {
-		r.state = nil
-	}
-}
-
 // footprint returns about how much memory the state takes, in bytes.
 func (s *state) footprint() int {
 	if s == nil {
 		return 0
 	}
-	const perKey = int(unsafe.Sizeof(keyed{})+unsafe.Sizeof(Event{})+unsafe.Sizeof(list.Element{})) + 64 // of the map, and the key
-	return s.copied + perKey*len(s.byKey)
+	const perEvent = 8 // in keyed.earlier
+	const perCopy = int(unsafe.Sizeof(Event{})) + 16
+	return int(unsafe.Sizeof(*s)) + s.keyIndex.footprint() +
+		cap(s.order)*int(unsafe.Sizeof(slot{})) + (len(s.order)-s.inRing)*perEvent +
+		s.values.copied + s.tombstones.copied + (s.values.copies+s.tombstones.copies)*perCopy
 }

@@ -50,6 +50,12 @@ func (v *view) entry(seq uint64) (*segment, int) {
 	return s, int(seq - s.first)
 }
 
+// event returns the event seq, which must be in memory.
+func (v *view) event(seq uint64) Event {
+	s, i := v.entry(seq)
+	return s.event(i, v.lineage.at(seq))
+}
+
 // stop returns the sequence after the last event of segment i, up to head.
 func (v *view) stop(i int, head uint64) uint64 {
 	if i+1 < len(v.segs) {

@@ -31,7 +31,7 @@ var mayImport = map[string][]string{
 	"freshet/origin/nats":           {"freshet/origin", "freshet/origin/sse", "github.com/nats-io/..."},
 	"freshet/origin/sse":            {},
 	"freshet/cluster":               {"freshet/cluster/...", "freshet/ringbuf", "freshet/origin/sse", "golang.org/x/net/...", "github.com/prometheus/...", "github.com/hashicorp/...", "github.com/cespare/xxhash/v2", "github.com/klauspost/compress/..."},
-	"freshet/ringbuf":               {"github.com/klauspost/compress/..."},
+	"freshet/ringbuf":               {"github.com/klauspost/compress/...", "github.com/google/btree"},
 }
 
 func TestImportsPointDown(t *testing.T) {

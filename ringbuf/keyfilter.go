@@ -1,0 +1,168 @@
+package ringbuf
+
+import (
+	"math"
+	"slices"
+	"strings"
+)
+
+// A KeyFilter selects the events of a KeySet for one reader. It caches where the keys are in the
+// ring that it was last used with, and pins no event. It is not safe for concurrent use.
+type KeyFilter struct {
+	set       *KeySet
+	records   []*keyed // of the exact keys; nil = the index has none
+	index     uint64   // keyIndex.id of the records
+	additions uint64   // keyIndex.additions when they were looked up
+	breadth   int      // the prefixes matched at least so many keys at the last visit
+}
+
+// Filter returns a new filter for the set.
+func (s *KeySet) Filter() *KeyFilter { return &KeyFilter{set: s, records: make([]*keyed, s.exact)} }
+
+// Set returns the filter's keys.
+func (f *KeyFilter) Set() *KeySet { return f.set }
+
+// resolve brings the cached records up to date.
+func (f *KeyFilter) resolve(x *keyIndex) {
+	if f.index != x.id {
+		clear(f.records)
+		f.index, f.additions, f.breadth = x.id, 0, 0
+	}
+	for i, k := range f.records {
+		if k == nil && f.additions != x.additions || k != nil && k.forgotten {
+			f.records[i] = x.byKey[f.set.item(i)]
+		}
+	}
+	f.additions = x.additions
+}
+
+// selects reports whether f has the record's key. A nil filter selects everything.
+func (f *KeyFilter) selects(k *keyed) bool { return f == nil || k != nil && has(f.set, k.key) }
+
+// visit calls do with the record of each key. It gives up and returns false if the prefixes match
+// more than most keys.
+func (f *KeyFilter) visit(x *keyIndex, most int, do func(*keyed)) bool {
+	if f.breadth > most {
+		return false
+	}
+	f.breadth = 0
+	for i := f.set.exact; i < f.set.Len() && f.breadth <= most; i++ {
+		prefix := f.set.item(i)
+		x.sorted.AscendGreaterOrEqual(sortedKey{key: prefix}, func(k sortedKey) bool {
+			if !strings.HasPrefix(k.key, prefix) {
+				return false
+			}
+			do(k.record)
+			f.breadth++
+			return f.breadth <= most
+		})
+	}
+	for _, k := range f.records {
+		if k != nil {
+			do(k)
+		}
+	}
+	return f.breadth <= most
+}
+
+// Missed reports whether an event after c that f selects may be evicted. The answer is exact until
+// the ring forgets keys because of Limits.Keys.
+func (r *Ring) Missed(f *KeyFilter, c Cursor) bool {
+	s := r.readState(f)
+	if s == nil {
+		return c.after < r.unindexed.Load()
+	}
+	defer s.mu.RUnlock()
+	return r.missed(s, f, c.after)
+}
+
+func (r *Ring) missed(s *state, f *KeyFilter, after uint64) (missed bool) {
+	if after+1 >= r.oldest.Load() {
+		return false
+	}
+	if s.control.evicted > after || s.floor > after && (f.set.hasPrefixes() || slices.Contains(f.records, nil)) {
+		return true
+	}
+	f.visit(&s.keyIndex, math.MaxInt, func(k *keyed) { missed = missed || k.evicted > after })
+	return missed
+}
+
+// Select appends to dst, up to its capacity, the events after c that have a key of f or are control
+// events, and moves c behind them. If there are fewer, c moves to upTo, also over evicted events.
+// If Missed holds at c, Select returns lost and leaves c there. It does not allocate.
+func (r *Ring) Select(f *KeyFilter, c *Cursor, upTo Cursor, dst []Event) (events []Event, lost bool) {
+	end := min(upTo.after, r.head.Load())
+	for c.after < end && len(dst) < cap(dst) && !lost {
+		s := r.readState(f)
+		if s == nil {
+			if lost = c.after < r.unindexed.Load(); !lost {
+				c.after = end
+			}
+			break
+		}
+		if lost = r.missed(s, f, c.after); !lost {
+			m := matches{after: c.after, upTo: end, most: min(cap(dst)-len(dst), mostMatches)}
+			m.find(s, f)
+			v := r.view.Load()
+			for _, seq := range m.seqs[:m.n] {
+				dst = append(dst, v.event(seq))
+			}
+			c.after = m.upTo
+		}
+		s.mu.RUnlock()
+	}
+	return dst, lost
+}
+
+const mostMatches = 64
+
+// matches collects the first selected events in (after, upTo]. It lowers upTo if it stops earlier.
+type matches struct {
+	after, upTo uint64
+	most, n     int
+	seqs        [mostMatches]uint64 // ascending
+}
+
+// find asks each key for its events, or, if a prefix matches more keys than there are events to
+// consider, asks each event for its key.
+func (m *matches) find(s *state, f *KeyFilter) {
+	if f.visit(&s.keyIndex, int(min(m.upTo-m.after, mostScanned)), m.addKey) {
+		m.addKey(&s.control)
+		return
+	}
+	m.n = 0
+	rest := s.order[max(s.after(m.after), s.inRing):]
+	if len(rest) > mostScanned {
+		m.upTo = min(m.upTo, rest[mostScanned-1].seq)
+	}
+	for i := 0; i < len(rest) && rest[i].seq <= m.upTo; i++ {
+		if e := &rest[i]; e.record == &s.control || f.selects(e.record) {
+			m.add(e.seq)
+		}
+	}
+}
+
+func (m *matches) addKey(k *keyed) {
+	if k.newest <= m.after {
+		return
+	}
+	i, _ := slices.BinarySearch(k.earlier, m.after+1)
+	for ; i < len(k.earlier) && k.earlier[i] <= m.upTo; i++ {
+		m.add(k.earlier[i])
+	}
+	if k.newest <= m.upTo {
+		m.add(k.newest)
+	}
+}
+
+// add inserts a sequence that is at most upTo. If the list is full, its last one gives way.
+func (m *matches) add(seq uint64) {
+	m.n = min(m.n+1, m.most)
+	i := m.n - 1
+	for ; i > 0 && m.seqs[i-1] > seq; i-- {
+		m.seqs[i] = m.seqs[i-1]
+	}
+	if m.seqs[i] = seq; m.n == m.most {
+		m.upTo = m.seqs[m.n-1]
+	}
+}

@@ -1,0 +1,91 @@
+package ringbuf
+
+import (
+	"iter"
+	"slices"
+	"strings"
+)
+
+// A KeySet is a set of keys and of key prefixes. It never changes.
+type KeySet struct {
+	text  string   // the sorted keys, then the sorted prefixes
+	ends  []uint32 // of each in text
+	exact int      // how many are keys
+}
+
+// NewKeySet returns the set of the exact keys and of all keys that have one of the prefixes. It
+// keeps no reference to its arguments.
+func NewKeySet(exact, prefixes []string) *KeySet {
+	// Whatever a prefix covers is left out, so that each key matches once.
+	var shortest []string
+	for _, p := range slices.Sorted(slices.Values(prefixes)) {
+		if n := len(shortest); n == 0 || !strings.HasPrefix(p, shortest[n-1]) {
+			shortest = append(shortest, p)
+		}
+	}
+	covered := packKeys(nil, shortest)
+	exact = slices.Compact(slices.Sorted(slices.Values(exact)))
+	return packKeys(slices.DeleteFunc(exact, func(key string) bool { return has(covered, key) }), shortest)
+}
+
+func packKeys(exact, prefixes []string) *KeySet {
+	s := &KeySet{ends: make([]uint32, 0, len(exact)+len(prefixes)), exact: len(exact)}
+	var text []byte
+	for _, item := range slices.Concat(exact, prefixes) {
+		text = append(text, item...)
+		s.ends = append(s.ends, uint32(len(text)))
+	}
+	s.text = string(text)
+	return s
+}
+
+// Len returns the number of keys and prefixes.
+func (s *KeySet) Len() int { return len(s.ends) }
+
+// Keys returns the exact keys that no prefix covers, sorted.
+func (s *KeySet) Keys() iter.Seq[string] { return s.items(0, s.exact) }
+
+// Prefixes returns the prefixes that no shorter one covers, sorted.
+func (s *KeySet) Prefixes() iter.Seq[string] { return s.items(s.exact, s.Len()) }
+
+// Has reports whether the set has the key. No set has the empty key.
+func (s *KeySet) Has(key []byte) bool { return has(s, key) }
+
+func has[T string | []byte](s *KeySet, key T) bool {
+	if len(key) == 0 {
+		return false
+	}
+	if i := firstAbove(s, 0, s.exact, key); i > 0 && s.item(i-1) == string(key) {
+		return true
+	}
+	i := firstAbove(s, s.exact, s.Len(), key)
+	return i > s.exact && hasPrefix(key, s.item(i-1))
+}
+
+// firstAbove returns the first item in [lo, hi) that sorts after key, or hi.
+func firstAbove[T string | []byte](s *KeySet, lo, hi int, key T) int {
+	for lo < hi {
+		if mid := (lo + hi) / 2; s.item(mid) <= string(key) {
+			lo = mid + 1
+		} else {
+			hi = mid
+		}
+	}
+	return lo
+}
+
+func (s *KeySet) hasPrefixes() bool { return s.exact < s.Len() }
+
+func (s *KeySet) item(i int) string {
+	if i == 0 {
+		return s.text[:s.ends[0]]
+	}
+	return s.text[s.ends[i-1]:s.ends[i]]
+}
+
+func (s *KeySet) items(from, to int) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for i := from; i < to && yield(s.item(i)); i++ {
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package ringbuf
+
+import (
+	"strings"
+	"time"
+)
+
+// Priority is the order in which topics are evicted when memory is short, the lowest first.
+type Priority int8
+
+// The priorities.
+const (
+	Low Priority = iota - 1
+	Normal
+	High
+)
+
+// A Rule has all settings that can differ by topic. It inherits nothing from other rules.
+type Rule struct {
+	// Match is a topic, a prefix of whole segments that ends in "/*", or "*".
+	Match string
+	Limits
+	Ended    time.Duration // how long an ended topic stays readable; 0 = the cluster's default
+	Coalesce time.Duration // how long a wake-up can wait for more events; 0 = not at all
+	Window   int           // of compression, in bytes; 0 = that of the Deflater
+	Priority Priority
+	RelayIDs bool // subscribers get positions as ids, never the origin's
+}
+
+// Rules assign a Rule to each topic. They must not change once they are in use.
+type Rules struct {
+	List    []Rule // the first match wins
+	Default Rule   // its Match is ignored
+}
+
+// For returns the rule of a topic.
+func (r *Rules) For(topic string) *Rule {
+	for i := range r.List {
+		rule := &r.List[i]
+		if prefix, wild := strings.CutSuffix(rule.Match, "*"); rule.Match == topic || wild && strings.HasPrefix(topic, prefix) {
+			return rule
+		}
+	}
+	return &r.Default
+}

@@ -1,0 +1,89 @@
+package ringbuf
+
+// Partial reports whether the state has lost values, through Limits, DropState, Trim or
+// MarkPartial. MarkSnapshot, MarkComplete and Erase clear the mark.
+func (r *Ring) Partial() bool {
+	_, partial := r.LostUpTo()
+	return partial
+}
+
+// LostUpTo returns the sequence of the newest value that a partial state may have lost.
+func (r *Ring) LostUpTo() (seq uint64, partial bool) {
+	if s := r.state.Load(); s != nil {
+		if before := s.lostBefore.Load(); before > s.restated.Load() {
+			return before - 1, true
+		}
+	}
+	return 0, false
+}
+
+// MarkPartial records that values up to the sequence seq may be missing. It has no effect if the
+// state was restated after seq.
+func (r *Ring) MarkPartial(seq uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hasKeys.Store(true)
+	raise(&r.ensureState().lostBefore, seq+1)
+	r.updateFootprint()
+}
+
+// DropState frees the values and tombstones up to a sequence whose events are evicted. The state
+// becomes partial if it loses a value.
+func (r *Ring) DropState(upTo uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.dropState(upTo)
+}
+
+func (r *Ring) dropState(upTo uint64) {
+	s := r.state.Load()
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	end := min(s.after(upTo), s.inRing)
+	for s.first(value) < end {
+		s.dropOldest()
+	}
+	for s.first(tombstone) < end {
+		s.supersede(s.first(tombstone))
+	}
+	s.compact()
+	s.mu.Unlock()
+	r.updateFootprint()
+}
+
+// OldestKeys returns the sequence up to which DropState drops n values.
+func (r *Ring) OldestKeys(n int) uint64 {
+	if s := r.readState(nil); s != nil {
+		defer s.mu.RUnlock()
+		for _, e := range s.order {
+			if e.role != value {
+				continue
+			}
+			if n--; n <= 0 {
+				return e.seq
+			}
+		}
+	}
+	return r.head.Load()
+}
+
+// Erase is Forget for a topic whose content is deleted on purpose: its empty state is not partial.
+func (r *Ring) Erase() {
+	r.mu.Lock()
+	r.unindexed.Store(r.head.Load())
+	r.replaceState(nil)
+	r.mu.Unlock()
+	r.Forget()
+}
+
+// replaceState waits for the readers of the old state. The caller holds r.mu.
+func (r *Ring) replaceState(s *state) {
+	if old := r.state.Load(); old != nil {
+		old.mu.Lock()
+		defer old.mu.Unlock()
+	}
+	r.state.Store(s)
+	r.updateFootprint()
+}
