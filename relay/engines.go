@@ -16,6 +16,7 @@ const finalAnswers = time.Second
 func (r *Relay) newEngines() (engines []push.Engine) {
 	c := &r.config
 	options := push.Options{
+		CORS:         http.HandlerFunc(r.shareRefusal),
 		Places:       r.connections,
 		Proxies:      c.Proxies,
 		AddressShare: c.Limits.AddressShare,
@@ -44,6 +45,15 @@ func (r *Relay) newEngines() (engines []push.Engine) {
 		engines = append(engines, e)
 	}
 	return engines
+}
+
+// shareRefusal is push.Options.CORS.
+func (r *Relay) shareRefusal(w http.ResponseWriter, req *http.Request) {
+	if sharing := r.policy.Load().sharing; req.Method == http.MethodOptions {
+		sharing.preflight(w, req)
+	} else {
+		sharing.share(w.Header(), req)
+	}
 }
 
 // handler returns the handler for requests of an engine.

@@ -77,6 +77,7 @@ func headerSize(req *http.Request) int {
 
 func (r *Relay) refuseHeader(w http.ResponseWriter, req *http.Request) {
 	r.metrics.hits.add(limitHeaderBytes)
+	r.policy.Load().sharing.share(w.Header(), req)
 	if req.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close") // otherwise net/http reads the body first, which may have no end
 	}

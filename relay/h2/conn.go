@@ -15,19 +15,20 @@ type Conn struct {
 	shared  bool // see Share
 
 	// What is being received.
-	partial    []byte          // header block or control frame begun; nil between them
-	base       uint32          // length of the header block in partial from earlier frames
-	left       uint32          // octets of the frame that are still to come
-	continuing uint32          // stream whose header block continues in CONTINUATION; 0: none
-	head       [frameHead]byte // of the frame
-	have       uint8           // octets of head, or of the client preface, that have come
-	phase      phase
-	padding    int16          // of the DATA frame; padUnread: its length is the next octet
-	blockFlags http2.Flags    // of the HEADERS frame that began the block
-	settled    bool           // the peer's first SETTINGS have come
-	acked      bool           // the peer has acknowledged our SETTINGS
-	noTable    bool           // the peer uses no dynamic table any more, so scratch.plain decodes
-	decoder    *hpack.Decoder // before noTable, if needed
+	partial     []byte          // header block or control frame begun; nil between them
+	base        uint32          // length of the header block in partial from earlier frames
+	left        uint32          // octets of the frame that are still to come
+	continuing  uint32          // stream whose header block continues in CONTINUATION; 0: none
+	head        [frameHead]byte // of the frame
+	have        uint8           // octets of head, or of the client preface, that have come
+	phase       phase
+	padding     int16          // of the DATA frame; padUnread: its length is the next octet
+	blockFlags  http2.Flags    // of the HEADERS frame that began the block
+	settled     bool           // the peer's first SETTINGS have come
+	acked       bool           // the peer has acknowledged our SETTINGS
+	noTable     bool           // the peer uses no dynamic table any more, so scratch.plain decodes
+	tableShrunk bool           // the peer has lowered SETTINGS_HEADER_TABLE_SIZE, and awaits a size update
+	decoder     *hpack.Decoder // before noTable, if needed
 
 	// Streams.
 	streams  streams

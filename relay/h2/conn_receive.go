@@ -253,6 +253,8 @@ func (c *Conn) settingsFrame(f *http2.SettingsFrame) error {
 		switch s.ID {
 		case http2.SettingInitialWindowSize:
 			sendNew = int32(s.Val)
+		case http2.SettingHeaderTableSize:
+			c.tableShrunk = c.tableShrunk || s.Val < initialTable
 		case http2.SettingMaxFrameSize:
 			c.sendMax = s.Val
 		}

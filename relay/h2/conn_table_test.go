@@ -191,3 +191,20 @@ func TestSharedDecoderKeepsNothing(t *testing.T) {
 	_ = good.send()
 	good.wantEnd(http2.ErrCodeCompression, "")
 }
+
+// A peer that lowers its table size gets a size update in the next block, and only in that.
+func TestSmallTableIsConfirmed(t *testing.T) {
+	for size, first := range map[uint32]string{0: "\x20\x88", 4095: "\x20\x88", 4096: "\x88", 65536: "\x88"} {
+		for _, respond := range []func(*Stream) []byte{
+			func(s *Stream) []byte { return s.AppendHeaders(nil, 200, nil, false) },
+			func(s *Stream) []byte { return s.AppendBlock(nil, AppendFields(nil, 200, nil), false) },
+		} {
+			p := connect(t, nil, http2.Setting{ID: http2.SettingHeaderTableSize, Val: size})
+			for i, want := range []string{first, "\x88"} {
+				if frame := respond(p.open(uint32(2*i + 1))); string(frame[frameHead:]) != want || int(frame[2]) != len(want) {
+					t.Errorf("table of %d, response %d: %x, want the block %x", size, i, frame, want)
+				}
+			}
+		}
+	}
+}

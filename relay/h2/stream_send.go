@@ -48,6 +48,11 @@ func (s *Stream) AppendBlock(dst, block []byte, end bool) []byte {
 		return dst
 	}
 	s.flags |= answered
+	if s.conn.tableShrunk {
+		// The update is required even though we never use the table (RFC 7541, section 4.2).
+		const sizeUpdateToZero = 0x20
+		block, s.conn.tableShrunk = append([]byte{sizeUpdateToZero}, block...), false
+	}
 	kind, f := http2.FrameHeaders, http2.Flags(0)
 	if end {
 		f = http2.FlagHeadersEndStream
@@ -76,7 +81,7 @@ func (s *Stream) AppendHeaders(dst []byte, status int, fields []hpack.HeaderFiel
 	start := len(dst)
 	dst = AppendFields(append(dst, make([]byte, frameHead)...), status, fields)
 	block := dst[start+frameHead:]
-	if len(block) > int(s.conn.sendMax) {
+	if len(block) > int(s.conn.sendMax) || s.conn.tableShrunk {
 		dst = s.AppendBlock(dst[:start], slices.Clone(block), end)
 	} else {
 		f := http2.FlagHeadersEndHeaders

@@ -8,6 +8,7 @@ import (
 	"github.com/quic-go/quic-go/http3"
 
 	"freshet/relay/clients"
+	"freshet/relay/internal/overload"
 	"freshet/relay/push"
 )
 
@@ -25,8 +26,7 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		} else {
 			s.stats.refused[refusedRequests].Add(1)
 		}
-		w.Header().Set("Retry-After", "5")
-		http.Error(w, "too many requests at once", http.StatusServiceUnavailable)
+		overload.Respond(a, r, s.CORS, "too many requests at once")
 		return
 	}
 	a.leave = sync.OnceFunc(func() { s.requests.Give(place) })
@@ -37,6 +37,9 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		if r.Method != http.MethodGet && r.Method != http.MethodHead && r.Method != http.MethodOptions {
 			s.stats.early.Add(1)
+			if s.CORS != nil {
+				s.CORS.ServeHTTP(w, r)
+			}
 			w.Header().Set("Cache-Control", "no-store")
 			w.WriteHeader(http.StatusTooEarly)
 			return

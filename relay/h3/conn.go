@@ -203,6 +203,8 @@ func (s *Server) sweepOnce(draining bool) {
 		patience := s.Idle
 		if draining {
 			patience = c.patience()
+		} else if s.Proxies.Has(clients.AddrOf(c.quic.RemoteAddr())) {
+			patience = max(patience, s.ProxyIdle)
 		}
 		if now-time.Duration(c.empty.Load()) >= patience {
 			c.close(http3.ErrCodeNoError, "idle")

@@ -2,18 +2,18 @@ package netloop
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"freshet/relay/internal/overload"
 )
 
 // A listener accepts connections for an engine.
@@ -131,10 +131,9 @@ func (l *listener) admit(nc net.Conn) {
 }
 
 const (
-	maxRefusing    = 64                    // connections that are refused with an answer at once; others are just closed
-	refusalLinger  = time.Second           // for the client to send its request and to read the answer
-	shedLinger     = 20 * time.Millisecond // the same, while the listener waits
-	maxRefusedHead = 16 << 10              // bytes of the request that are read
+	maxRefusing   = 64                    // connections that are refused with an answer at once; others are just closed
+	refusalLinger = time.Second           // for the client to send its request and to read the answer
+	shedLinger    = 20 * time.Millisecond // the same, while the listener waits
 )
 
 // refuse closes a connection so that the client does not take it for a crash: without TLS it gets an answer, with TLS a FIN. If a
@@ -158,25 +157,33 @@ func (l *listener) refuse(nc net.Conn) {
 	})
 }
 
-// sayBusy answers a request in HTTP/1.1 on a connection without TLS. A browser's EventSource gives up for ever on any status but 200
-// (WHATWG HTML
-// 9.2.3), so it is told to come back in a stream.
+// sayBusy answers a request in HTTP/1.1 on a connection without TLS.
 func (l *listener) sayBusy(nc net.Conn, linger time.Duration) {
 	if l.secure != nil {
 		return
 	}
 	_ = nc.SetDeadline(time.Now().Add(linger))
-	request, err := http.ReadRequest(bufio.NewReader(io.LimitReader(nc, maxRefusedHead)))
+	request, err := http.ReadRequest(bufio.NewReader(io.LimitReader(nc, int64(l.engine.HeaderBytes))))
 	if err != nil || request.ProtoMajor != 1 {
 		return
 	}
-	retry := 2*time.Second + rand.N(8*time.Second)
-	if strings.Contains(request.Header.Get("Accept"), "text/event-stream") {
-		_, _ = fmt.Fprintf(nc, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nCache-Control: no-store, no-transform\r\n"+
-			"Connection: close\r\n\r\nretry: %d\n", retry.Milliseconds())
-		return
-	}
-	const problem = `{"title":"Service Unavailable","status":503,"detail":"the relay has as many connections as limits.connections, limits.address_share or limits.handshakes allow"}` + "\n"
-	_, _ = fmt.Fprintf(nc, "HTTP/1.1 503 Service Unavailable\r\nRetry-After: %d\r\nContent-Type: application/problem+json\r\n"+
-		"Content-Length: %d\r\nConnection: close\r\n\r\n%s", int(retry.Seconds()+0.5), len(problem), problem)
+	w := &bufferedResponse{head: http.Response{
+		StatusCode: http.StatusOK, ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{}, Close: true, Request: request,
+	}}
+	overload.Respond(w, request, l.engine.CORS,
+		"the relay has as many connections as limits.connections, limits.address_share or limits.handshakes allow")
+	w.head.Body, w.head.ContentLength = io.NopCloser(&w.body), int64(w.body.Len())
+	out := bufio.NewWriter(nc)
+	_ = w.head.Write(out)
+	_ = out.Flush()
 }
+
+// A bufferedResponse is the http.ResponseWriter for a connection that no server has accepted.
+type bufferedResponse struct {
+	head http.Response
+	body bytes.Buffer
+}
+
+func (w *bufferedResponse) Header() http.Header         { return w.head.Header }
+func (w *bufferedResponse) WriteHeader(status int)      { w.head.StatusCode = status }
+func (w *bufferedResponse) Write(p []byte) (int, error) { return w.body.Write(p) }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"freshet/relay/clients"
@@ -24,8 +25,9 @@ type conn struct {
 	secure   *tls.Conn // over this conn; nil = plain; set by the handshake
 
 	// Owned by the handshake, then by net/http.
-	net    net.Conn // nil after handOver
-	prefix []byte   // read already, to be returned by the next Read
+	net    net.Conn    // nil after handOver
+	prefix []byte      // read already, to be returned by the next Read
+	idle   atomic.Bool // net/http is about to set the deadline for the next request
 
 	// Guarded by admission.mu.
 	holder    *clients.Holder // of its place among the connections
@@ -153,6 +155,9 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	if c.net == nil {
 		return nil
 	}
+	if c.idle.Swap(false) {
+		t = time.Now().Add(c.idleTimeout())
+	}
 	return c.net.SetReadDeadline(t)
 }
 
@@ -169,6 +174,16 @@ func (c *conn) CloseWrite() error {
 		return half.CloseWrite()
 	}
 	return nil
+}
+
+// idleTimeout returns how long the connection is kept without a request. A proxy must be the one to
+// close it, or a request that it sends at that moment fails.
+func (c *conn) idleTimeout() time.Duration {
+	e := c.engine
+	if e.Proxies.Has(clients.AddrOf(c.remote)) {
+		return max(e.Idle, e.ProxyIdle)
+	}
+	return e.Idle
 }
 
 // transport returns what HTTP is read from and written to.

@@ -50,7 +50,7 @@ func (c *conn) check() (next tick, ok bool) {
 		}
 		c.checkStreams(&d)
 	case open:
-		if c.streams == 0 && c.handlers == 0 && c.http2 != nil && d.passed(c.since+l.idle) {
+		if c.streams == 0 && c.handlers == 0 && c.http2 != nil && d.passed(c.since+ticks(c.idleTimeout())) {
 			c.http2.GoAway(http2.ErrCodeNo, "idle")
 			c.finish(errIdle)
 			break

@@ -33,7 +33,7 @@ type Engine struct {
 	Idle       time.Duration // a connection without a request for this long is closed; 0 = 3 min
 	Handshake  time.Duration // from accept to the end of the TLS handshake, and from there of the HTTP/2 preface; 0 = 10 s
 	HeaderRead time.Duration // from the first byte of a request's header, or of a frame, to its last; 0 = 10 s
-	Unacked    time.Duration // a connection whose bytes stay unacknowledged for this long is closed (TCP_USER_TIMEOUT, Linux only); 0 = 30 s
+	Unacked    time.Duration // a connection whose bytes stay unacknowledged for this long is closed (TCP_USER_TIMEOUT, Linux only); 0 = Stall, at least 30 s
 
 	// Static after setup.
 	once        sync.Once
@@ -72,7 +72,7 @@ func (e *Engine) setup() {
 		e.Idle = cmp.Or(e.Idle, 3*time.Minute)
 		e.Handshake = cmp.Or(e.Handshake, 10*time.Second)
 		e.HeaderRead = cmp.Or(e.HeaderRead, 10*time.Second)
-		e.Unacked = cmp.Or(e.Unacked, 30*time.Second)
+		e.Unacked = cmp.Or(e.Unacked, max(30*time.Second, e.Stall)) // Linux applies it to a closed window, too
 
 		e.start = time.Now()
 		e.untaken = clients.NewQuota(e.Untaken, e.AddressShare)

@@ -201,7 +201,7 @@ func (x *exchange) run(l *loop) {
 		c.engine.requests.Give(x.place)
 		if c.phase == open && c.streams == 0 && c.handlers == 0 {
 			c.since = l.tick
-			l.wheel.SetBefore(&c.alarm, l.tick+l.idle)
+			l.wheel.SetBefore(&c.alarm, l.tick+ticks(c.idleTimeout()))
 		}
 	}
 	if c.phase < closing && len(c.http2.Output()) > 0 {

@@ -39,6 +39,12 @@ func newHTTP1(e *Engine) (*http.Server, *inProcessListener) {
 		MaxHeaderBytes:    max(1, e.HeaderBytes-headerSlop),
 		ErrorLog:          slog.NewLogLogger(e.Log.Handler(), slog.LevelDebug),
 		BaseContext:       func(net.Listener) context.Context { return e.requestBase },
+		// IdleTimeout is the same for all connections, so conn replaces the deadline that it causes.
+		ConnState: func(nc net.Conn, state http.ConnState) {
+			if state == http.StateIdle && len(e.Proxies) > 0 {
+				connOf(nc).idle.Store(true)
+			}
+		},
 		ConnContext: func(ctx context.Context, nc net.Conn) context.Context {
 			return context.WithValue(ctx, connKey{}, connOf(nc))
 		},

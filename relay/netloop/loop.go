@@ -28,7 +28,6 @@ type loop struct {
 	id        int
 	scratch   *h2.Scratch
 	stall     tick
-	idle      tick
 	handshake tick
 	header    tick
 	heartbeat tick // 0 = never
@@ -75,7 +74,6 @@ func newLoop(e *Engine, id int) *loop {
 		id:        id,
 		scratch:   h2.NewScratch(e.http2),
 		stall:     ticks(e.Stall),
-		idle:      ticks(e.Idle),
 		handshake: ticks(e.Handshake),
 		header:    ticks(e.HeaderRead),
 		heartbeat: ticks(max(0, e.Heartbeat)),

@@ -100,7 +100,7 @@ func (c *conn) drop(s *stream, cause error) {
 	if c.streams == 0 {
 		c.since = l.tick
 		if c.phase == open && c.http2 != nil {
-			l.wheel.SetBefore(&c.alarm, l.tick+l.idle)
+			l.wheel.SetBefore(&c.alarm, l.tick+ticks(c.idleTimeout()))
 		}
 	}
 	l.fanouts.Unfollow(s)

@@ -15,6 +15,10 @@ type Options struct {
 	Handler http.Handler // answers every request, in a goroutine of its own; must be set
 	Loops   int          // event loops; 0 = one for each processor that Go uses
 
+	// CORS sets the CORS headers for a request that the engine refuses without calling Handler. If
+	// the method is OPTIONS, it writes the whole response. nil = no such headers.
+	CORS http.Handler
+
 	// Places limits the open connections, in all and of each client. Engines share it. nil = no limit.
 	Places *clients.Quota
 	// Proxies can tell which client a connection is for. Until they do, it counts for no client.
@@ -29,6 +33,7 @@ type Options struct {
 
 	Heartbeat time.Duration // silence after which a Body is asked for a heartbeat; < 0 = never
 	Stall     time.Duration // a stream or connection that takes no byte for this long is closed
+	ProxyIdle time.Duration // a connection of one of Proxies is kept at least this long without a request
 	Drain     time.Duration // how long Run waits for streams to end when its context does
 
 	Log *slog.Logger // nil = discard
@@ -44,6 +49,7 @@ var Defaults = Options{
 	BodyBytes:    128 << 10,
 	Heartbeat:    15 * time.Second,
 	Stall:        30 * time.Second,
+	ProxyIdle:    620 * time.Second, // Google Cloud's load balancers reuse a connection for 600 s
 	Drain:        30 * time.Second,
 }
 
@@ -59,6 +65,7 @@ func (o *Options) SetDefaults() {
 	o.BodyBytes = cmp.Or(o.BodyBytes, d.BodyBytes)
 	o.Heartbeat = cmp.Or(o.Heartbeat, d.Heartbeat)
 	o.Stall = cmp.Or(o.Stall, d.Stall)
+	o.ProxyIdle = cmp.Or(o.ProxyIdle, d.ProxyIdle)
 	o.Drain = cmp.Or(o.Drain, d.Drain)
 	if o.Places == nil {
 		o.Places = clients.NewQuota(1<<32, 1)
