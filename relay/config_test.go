@@ -44,7 +44,7 @@ func TestConfigMistakes(t *testing.T) {
 		{Config{DrainDelay: -1}, "drain_delay"},
 		{Config{Public: &net.TCPListener{}}, "TLS"},
 		{Config{Origins: []string{"https://a.example", "b.example"}}, "cors.origins[1]"},
-		{Config{Origins: []string{"https://a.example/"}}, "cors.origins[0]"},
+		{Config{Origins: []string{"https://a.example/app"}}, "cors.origins[0]"},
 		{Config{Access: access.Config{Publishers: publishers("")}}, "publish.tokens[0]"},
 	} {
 		c.config.Logs = cluster.New("alone", nil)

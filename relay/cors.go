@@ -5,17 +5,21 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // sharing says which pages of other sites can read the relay's answers (WHATWG Fetch, section 3.3).
 type sharing struct {
 	// static after construction
-	everyone bool     // all pages, without credentials
-	origins  []string // pages of these origins, with credentials
-	methods  string   // which a preflight allows
-	log      *slog.Logger
+	everyone  bool             // all pages, without credentials
+	origins   []string         // pages of these origins, with credentials
+	wildcards []*regexp.Regexp // likewise
+	methods   string           // which a preflight allows
+	log       *slog.Logger
 }
 
 func newSharing(c *Config) *sharing {
@@ -26,21 +30,30 @@ func newSharing(c *Config) *sharing {
 	for _, o := range c.Origins {
 		if o == "*" {
 			s.everyone = true
+		} else if !strings.Contains(o, "*") {
+			s.origins = append(s.origins, o, normalizeOrigin(o)) // the schemes of apps may keep their case
+		} else if wildcard := compileOrigin(normalizeOrigin(o)); wildcard != nil {
+			s.wildcards = append(s.wildcards, wildcard)
 		} else {
-			s.origins = append(s.origins, o)
+			s.log.Warn("entry of cors.origins was ignored", "origin", o, "advice", "put one * in the first label, before your domain: https://*.example.com")
 		}
 	}
 	return s
 }
 
+// names reports whether an origin is listed, by itself or by a wildcard for its domain.
+func (s *sharing) names(origin string) bool {
+	return slices.Contains(s.origins, origin) || slices.ContainsFunc(s.wildcards, func(w *regexp.Regexp) bool { return w.MatchString(origin) })
+}
+
 // share sets the headers with which a browser lets the page read the answer. It returns false if the page may not.
 func (s *sharing) share(h http.Header, r *http.Request) (allowed bool) {
-	if len(s.origins) > 0 {
+	if len(s.origins)+len(s.wildcards) > 0 {
 		h.Add("Vary", "Origin")
 	}
 	origin := r.Header.Get("Origin")
 	switch {
-	case origin != "" && slices.Contains(s.origins, origin):
+	case origin != "" && s.names(origin):
 		h.Set("Access-Control-Allow-Origin", origin)
 		h.Set("Access-Control-Allow-Credentials", "true")
 	case s.everyone:
@@ -70,14 +83,37 @@ func (s *sharing) preflight(w http.ResponseWriter, r *http.Request) {
 	h.Set("Allow", allMethods)
 	if s.share(h, r) && r.Header.Get("Access-Control-Request-Method") != "" {
 		h.Set("Access-Control-Allow-Methods", s.methods)
-		// Clients that are not the browser's own EventSource set these.
-		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Cache-Control, Content-Type, Freshet-Offset, Idempotency-Key, Last-Event-ID")
+		allowHeaders(h, r)
 		h.Set("Access-Control-Max-Age", "86400")
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// validOrigin returns an error unless o is "*", or an origin in the form in which browsers send it (RFC 6454, section 6.2).
+// usualHeaders are allowed even if a preflight does not ask for them, so that a reconnect with
+// Last-Event-ID needs no second one.
+var usualHeaders = []string{"Accept", "Authorization", "Cache-Control", "Content-Type", "Freshet-Offset", "Idempotency-Key", "Last-Event-ID"}
+
+// clientHeaders name the client behind a proxy. A page must not choose its visitors' addresses.
+var clientHeaders = []string{"Forwarded", "X-Forwarded-For"}
+
+// allowHeaders allows the request headers that a preflight asks for. It lists them, because "*" does
+// not count for requests with credentials.
+func allowHeaders(h http.Header, r *http.Request) {
+	allowed := slices.Clone(usualHeaders)
+	for name := range strings.SplitSeq(strings.Join(r.Header["Access-Control-Request-Headers"], ","), ",") {
+		name = strings.TrimSpace(name)
+		same := func(other string) bool { return strings.EqualFold(name, other) }
+		if httpguts.ValidHeaderFieldName(name) && name != "*" && !slices.ContainsFunc(usualHeaders, same) && !slices.ContainsFunc(clientHeaders, same) {
+			allowed = append(allowed, name)
+		}
+	}
+	h.Set("Access-Control-Allow-Headers", strings.Join(allowed, ", "))
+	if len(allowed) > len(usualHeaders) {
+		h.Add("Vary", "Access-Control-Request-Headers")
+	}
+}
+
+// validOrigin returns an error unless o is "*" or an origin.
 func validOrigin(o string) error {
 	if o == "*" {
 		return nil
@@ -86,7 +122,7 @@ func validOrigin(o string) error {
 	if err != nil {
 		return err
 	}
-	if u.Scheme == "" || u.Host == "" || u.Path != "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
+	if u.Scheme == "" || u.Host == "" || u.Path != "" && u.Path != "/" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
 		return errors.New("an origin is written like https://example.com, or *")
 	}
 	return nil

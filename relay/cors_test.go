@@ -75,3 +75,44 @@ func TestSharingAdvises(t *testing.T) {
 		}
 	}
 }
+
+func TestOriginSpellings(t *testing.T) {
+	for _, c := range []struct{ listed, matches, others string }{
+		{"HTTPS://A.example:443/", "https://a.example", "http://a.example https://a.example:8443"},
+		{"http://a.example:443", "http://a.example:443", "http://a.example"},
+		{"http://[::1]:80", "http://[::1]", ""},
+		{"https://münchen.example", "https://xn--mnchen-3ya.example", ""},
+		{"capacitor://localhost", "capacitor://localhost", "http://localhost"},
+		{"https://*.a.example:443/", "https://x.a.example https://x.y.a.example",
+			"https://a.example https://xa.example http://x.a.example https://x.a.example.test https://x.a.example:1 https://b.test/.a.example"},
+		{"https://pr-*.a.example", "https://pr-7.a.example", "https://pr-7.x.a.example"},
+		{"http://*.localhost:3000", "http://app.localhost:3000", "http://app.localhost"},
+		{"https://*", "", "https://a.example"},
+		{"https://*a.example", "", "https://nota.example"},
+	} {
+		if err := validOrigin(c.listed); err != nil {
+			t.Errorf("%s: %v", c.listed, err)
+		}
+		s := newSharing(&Config{Origins: []string{c.listed}, Log: slog.New(slog.DiscardHandler)})
+		for want, origins := range map[bool]string{true: c.matches, false: c.others} {
+			for origin := range strings.FieldsSeq(origins) {
+				h := http.Header{}
+				if got := s.share(h, &http.Request{Header: http.Header{"Origin": {origin}}}); got != want || got && h.Get("Vary") != "Origin" {
+					t.Errorf("%s allows %s: %v, with %v", c.listed, origin, got, h)
+				}
+			}
+		}
+	}
+}
+
+func TestPreflightAllowsRequestedHeaders(t *testing.T) {
+	w := httptest.NewRecorder()
+	newSharing(&Config{Origins: []string{"*"}}).preflight(w, &http.Request{Header: http.Header{
+		"Access-Control-Request-Method":  {"GET"},
+		"Access-Control-Request-Headers": {"authorization,datastar-request, not a name,", "traceparent,x-forwarded-for"},
+	}})
+	got := w.Header().Get("Access-Control-Allow-Headers")
+	if !strings.HasSuffix(got, "Last-Event-ID, datastar-request, traceparent") || w.Header().Get("Vary") != "Access-Control-Request-Headers" {
+		t.Errorf("the response has %v", w.Header())
+	}
+}
