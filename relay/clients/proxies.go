@@ -29,7 +29,7 @@ func (p Proxies) Has(addr netip.Addr) bool {
 
 // Client returns the client of a request, in the form of http.Request.RemoteAddr: remote, or if that is a proxy the right-most address in
 // X-Forwarded-For or Forwarded (RFC 7239) that is not one. A proxy writes one of these headers, and may pass the other one on as its client
-// wrote it. So if they disagree, neither counts.
+// wrote it. So if they name different clients, neither counts. A Forwarded of proxies alone names no client.
 func (p Proxies) Client(remote string, h http.Header) string {
 	if len(p) == 0 {
 		return remote
@@ -41,7 +41,8 @@ func (p Proxies) Client(remote string, h http.Header) string {
 	switch {
 	case !x.IsValid():
 		x = forwarded
-	case forwarded.IsValid() && forwarded.Addr() != x.Addr():
+	case !forwarded.IsValid(), forwarded.Addr() == x.Addr(), p.Has(forwarded.Addr()) && !p.Has(x.Addr()):
+	default:
 		return remote
 	}
 	if !x.IsValid() {

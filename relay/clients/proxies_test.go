@@ -36,6 +36,8 @@ func TestClient(t *testing.T) {
 		{"Forwarded without for", "10.0.0.1:80", "10.0.0.1:80", http.Header{"Forwarded": {"for=8.8.8.8, proto=https"}}},
 		{"both headers", "10.0.0.1:80", "203.0.113.9:0", http.Header{"X-Forwarded-For": {"203.0.113.9"}, "Forwarded": {"for=203.0.113.9"}}},
 		{"both headers, one of them the client's", "10.0.0.1:80", "10.0.0.1:80", http.Header{"X-Forwarded-For": {"203.0.113.9"}, "Forwarded": {"for=8.8.8.8"}}},
+		{"Forwarded has proxies only", "10.0.0.1:80", "203.0.113.9:0", http.Header{"X-Forwarded-For": {"203.0.113.9, 10.1.1.1"}, "Forwarded": {"for=10.1.1.1"}}},
+		{"a proxy overwrites X-Forwarded-For, and passes on the client's Forwarded", "10.0.0.1:80", "10.0.0.1:80", http.Header{"X-Forwarded-For": {"10.1.1.1"}, "Forwarded": {"for=203.0.113.9, for=10.1.1.1"}}},
 		{"no address", "@", "@", http.Header{"X-Forwarded-For": {"203.0.113.9"}}},
 	} {
 		if got := proxies.Client(c.remote, c.header); got != c.want {
