@@ -2,10 +2,15 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"os"
+	"strconv"
 	"strings"
+	"syscall"
 
+	"freshet/cmd/freshet/admin"
 	"freshet/cmd/freshet/cli"
 	"freshet/cmd/freshet/node"
 )
@@ -22,14 +27,32 @@ and certificate files are read again. The environment of the relay is that of it
 
 ` + cli.AdminHelp,
 	Define: func(flags *flag.FlagSet) cli.Action {
-		admin := cli.DefineAdmin(flags)
+		relay := cli.DefineAdmin(flags)
 		return cli.WithoutArguments(func(ctx context.Context, t *cli.Terminal) error {
 			var done node.Reloaded
-			if err := admin.Post(ctx, t, "/reload", &done); err != nil {
+			err := relay.Post(ctx, t, "/reload", &done)
+			if pid, _ := strconv.Atoi(t.Variable("MAINPID")); pid > 0 && errors.Is(err, admin.ErrNoAnswer) {
+				return reloadBySignal(t, relay, pid)
+			}
+			if err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(t.Stdout, "changed: %s\nneeds a restart: %s\n", node.ListKeys(done.Changed), node.ListKeys(done.Restart))
+			_, err = fmt.Fprintf(t.Stdout, "changed: %s\nneeds a restart: %s\n", node.ListKeys(done.Changed), node.ListKeys(done.Restart))
 			return err
 		})
 	},
+}
+
+// reloadBySignal serves systemd's ExecReload when listen.admin is off or has just been changed. A
+// signal has no response, so the configuration is checked first.
+func reloadBySignal(t *cli.Terminal, relay *cli.Admin, pid int) error {
+	if _, err := relay.Config(t); err != nil {
+		return err
+	}
+	process, err := os.FindProcess(pid)
+	if err != nil {
+		return err
+	}
+	t.Say("no admin listener responds: sending SIGHUP; the relay logs the result")
+	return process.Signal(syscall.SIGHUP)
 }

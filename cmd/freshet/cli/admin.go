@@ -6,39 +6,50 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net"
 	"net/url"
+	"slices"
 	"strings"
 
 	"freshet/cmd/freshet/admin"
+	"freshet/cmd/freshet/config"
 )
 
 // AdminHelp is for the help pages of commands that have an Admin.
-const AdminHelp = `Asks a relay's admin listener, which is at -admin, or FRESHET_ADMIN, or ` + defaultAdmin + `.`
+const AdminHelp = `Asks a relay's admin listener, which is at -admin, or FRESHET_ADMIN, or listen.admin of the
+configuration (-config, FRESHET_CONFIG, FRESHET_LISTEN_ADMIN), or ` + defaultAdmin + `.`
 
 const defaultAdmin = "http://127.0.0.1:8081"
 
 // Admin is the admin listener that a command asks.
-type Admin struct{ url string }
+type Admin struct{ url, file string }
 
-// DefineAdmin declares -admin.
+// DefineAdmin declares -admin and -config.
 func DefineAdmin(flags *flag.FlagSet) *Admin {
 	a := &Admin{}
 	flags.StringVar(&a.url, "admin", "", "the `URL` of a relay's admin listener (or FRESHET_ADMIN; default "+defaultAdmin+")")
+	flags.StringVar(&a.file, "config", "", "take that address from the relay's configuration `FILE` (or FRESHET_CONFIG)")
 	return a
 }
 
 // Get reads an answer; see admin.Get.
 func (a *Admin) Get(ctx context.Context, t *Terminal, path string, answer any) error {
-	return a.ask(t, func(relay string) error { return admin.Get(ctx, relay, path, answer) })
+	return a.ask(t, path, func(relay string) error { return admin.Get(ctx, relay, path, answer) })
 }
 
 // Post is Get with the method POST.
 func (a *Admin) Post(ctx context.Context, t *Terminal, path string, answer any) error {
-	return a.ask(t, func(relay string) error { return admin.Post(ctx, relay, path, answer) })
+	return a.ask(t, path, func(relay string) error { return admin.Post(ctx, relay, path, answer) })
 }
 
-func (a *Admin) ask(t *Terminal, do func(relay string) error) error {
-	relay := strings.TrimRight(cmp.Or(a.url, t.Variable("FRESHET_ADMIN"), defaultAdmin), "/")
+func (a *Admin) ask(t *Terminal, path string, do func(relay string) error) error {
+	relay := strings.TrimRight(cmp.Or(a.url, t.Variable("FRESHET_ADMIN")), "/")
+	if relay == "" {
+		var err error
+		if relay, err = a.configured(t, path); err != nil {
+			return err
+		}
+	}
 	if !isURL(relay) {
 		return Misuse("-admin %q is not a URL of the form http://HOST:PORT", relay)
 	}
@@ -47,6 +58,33 @@ func (a *Admin) ask(t *Terminal, do func(relay string) error) error {
 		return fmt.Errorf("%w; its admin listener is chosen with -admin URL", err)
 	}
 	return err
+}
+
+// Config loads the relay's configuration, as config.Load does.
+func (a *Admin) Config(t *Terminal) (*config.Config, error) {
+	return config.Load(config.Layers{File: a.file, Environ: t.Environ})
+}
+
+// configured returns the URL of the listener that serves path by the relay's configuration. Mistakes
+// in other settings do not matter: the caller's shell may lack the relay's secrets.
+func (a *Admin) configured(t *Terminal, path string) (string, error) {
+	c, err := a.Config(t)
+	problems, _ := errors.AsType[config.Problems](err)
+	if slices.ContainsFunc(problems, func(p config.Problem) bool { return p.Key == "listen.admin" || p.Key == "" && a.file != "" }) {
+		return "", err
+	}
+	address := c.Listen.Admin
+	if c.Listen.Health && (path == "/healthz" || path == "/readyz") {
+		address = cmp.Or(address, c.Listen.Plain)
+	}
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return "", fmt.Errorf("%w: listen.admin is off", admin.ErrNoAnswer)
+	}
+	if host == "" || net.ParseIP(host).IsUnspecified() { // Go listens on both IP versions then
+		host = "127.0.0.1"
+	}
+	return "http://" + net.JoinHostPort(host, port), nil
 }
 
 func isURL(text string) bool {
