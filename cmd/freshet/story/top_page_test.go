@@ -27,6 +27,12 @@ func TestTopPage(t *testing.T) {
 		defer stream.Body.Close()
 	}
 	chromium.Await(t, ctx, "three watch a topic", `viewers.textContent == "3" && topics.textContent.includes("scores/match-423")`)
+	builtins, err := http.Get(relay.URL("plain") + "/events?topic=constructor&topic=__proto__")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer builtins.Body.Close()
+	chromium.Await(t, ctx, "topics have the names of built-in properties", `["constructor1", "__proto__1"].every(row => topics.textContent.includes(row))`)
 	chromium.Await(t, ctx, "a feed lags", `/^dead[1-9]/.test(feeds.rows[1]?.textContent)`)
 	refused, err := http.Post(relay.URL("plain")+"/events/scores/match-42", "", strings.NewReader(strings.Repeat("x", 65)))
 	if err != nil {
