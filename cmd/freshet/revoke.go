@@ -5,8 +5,6 @@ import (
 	"flag"
 	"net/url"
 
-	"github.com/golang-jwt/jwt/v5"
-
 	"freshet/cmd/freshet/cli"
 	"freshet/relay/access"
 )
@@ -49,10 +47,9 @@ as a whole forgets it: take the token out of publish.tokens too, or change the k
 
 // tokenIDs returns the ids that relays may know the token by. The text may be an id itself.
 func tokenIDs(text string) []string {
-	var c access.Claims
-	_, _, err := jwt.NewParser().ParseUnverified(text, &c)
+	c, err := access.Config{}.Inspect(text)
 	switch {
-	case err != nil:
+	case err != nil && c.ExpiresAt == nil: // with exp, only its rights could not be read
 		return []string{text, access.TokenID(text)}
 	case c.ID != "":
 		return []string{c.ID}

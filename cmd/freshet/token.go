@@ -101,6 +101,9 @@ func (f *tokenFlags) run(_ context.Context, t *cli.Terminal, args []string) erro
 	} else {
 		text, err = f.token.Sign(conf.Access.Secret)
 	}
+	if err == nil {
+		text, err = renameClaim(text, conf.Access)
+	}
 	if err != nil {
 		return err
 	}
@@ -111,10 +114,25 @@ func (f *tokenFlags) run(_ context.Context, t *cli.Terminal, args []string) erro
 	return err
 }
 
+// renameClaim moves the rights of a token, or of the one that ends a link, to access.claim.
+func renameClaim(text string, a config.Access) (string, error) {
+	if a.Claim == "" || a.Claim == "freshet" {
+		return text, nil
+	}
+	start, claims := strings.LastIndexByte(text, '=')+1, jwt.MapClaims{}
+	if _, _, err := jwt.NewParser().ParseUnverified(text[start:], claims); err != nil {
+		return "", err
+	}
+	claims[a.Claim] = claims["freshet"]
+	delete(claims, "freshet")
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(a.Secret))
+	return text[:start] + token, err
+}
+
 // showToken prints what a token says, a line for each fact.
 func showToken(w io.Writer, text string, conf *config.Config) error {
-	var c access.Claims
-	if _, _, err := jwt.NewParser().ParseUnverified(text, &c); err != nil {
+	c, err := node.AccessConfig(conf).Inspect(text)
+	if err != nil {
 		return fmt.Errorf("that is not a token like those of \"freshet token\", a JWT: %w", err)
 	}
 	rows := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

@@ -28,6 +28,9 @@ type Config struct {
 	Query    bool     // accept a token as access_token in the query
 	Ask      string   // URL of the application that decides about all other clients; "" = they may not read
 
+	Claim string   // name, or dotted path, of the claim that has a token's Rights; "" = freshet
+	Read  []string // patterns of the topics that any valid token may read; {sub} is its subject
+
 	Publishers []Publisher
 
 	Transport http.RoundTripper // to the application and the key server; nil = a new http.Transport

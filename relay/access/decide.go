@@ -118,7 +118,7 @@ func (rs *rules) judge(r *Request) Verdict {
 		case refused == nil && g.login.read.match(r.Topic):
 			return Verdict{Answer: Allowed, Grant: g}
 		case refused == nil:
-			return no(Forbidden, wrongTopic, "the token may not read this topic; its claim freshet.read says what it may")
+			return no(Forbidden, wrongTopic, "the token may not read this topic; its claim "+rs.config.claimName()+".read says what it may")
 		case !refused.open:
 			return *refused
 		}
@@ -152,7 +152,7 @@ func (rs *rules) judgePublisher(r *Request) Verdict {
 		v.open = false
 		return v
 	case !g.login.publish.match(r.Topic):
-		return no(Forbidden, wrongTopic, "the token may not publish to this topic; its claim freshet.publish says what it may")
+		return no(Forbidden, wrongTopic, "the token may not publish to this topic; its claim "+rs.config.claimName()+".publish says what it may")
 	}
 	return Verdict{Answer: Allowed, Grant: g, Publisher: g.login.publisher}
 }
@@ -167,7 +167,7 @@ func (rs *rules) judgeWatcher(r *Request) Verdict {
 	}
 	g, topics := rs.publishable(r.bearer)
 	if len(topics) == 0 {
-		return no(Forbidden, wrongTopic, "the token may publish to no topic, so there is nothing to see; its claim freshet.publish says where it may")
+		return no(Forbidden, wrongTopic, "the token may publish to no topic, so there is nothing to see; its claim "+rs.config.claimName()+".publish says where it may")
 	}
 	return Verdict{Answer: Allowed, Grant: g, topics: topics}
 }
@@ -185,7 +185,11 @@ func (rs *rules) login(token string) (*Grant, *Verdict) {
 		if refused != nil {
 			return nil, refused
 		}
-		g = rs.cache.add(&Grant{authorizer: rs.Authorizer, key: key, size: len(token), login: l})
+		size := len(token)
+		for _, pattern := range rs.config.Read {
+			size += len(pattern)
+		}
+		g = rs.cache.add(&Grant{authorizer: rs.Authorizer, key: key, size: size, login: l})
 	}
 	switch {
 	case rs.revoked.has(g.login):

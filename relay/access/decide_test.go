@@ -134,7 +134,7 @@ func TestTokensRefused(t *testing.T) {
 			{"another audience", sign(t, jwt.SigningMethodHS256, secret, with("aud", "other")), "not logged in, token_audience"},
 			{"another issuer", sign(t, jwt.SigningMethodHS256, secret, with("iss", "other")), "not logged in, token_issuer"},
 			{"no audience", sign(t, jwt.SigningMethodHS256, secret, with("aud", nil)), "not logged in, token_claim_missing"},
-			{"8 KiB of claims", sign(t, jwt.SigningMethodHS256, secret, with("x", strings.Repeat("x", 8<<10))), "not logged in, token_too_long"},
+			{"64 KiB of claims", sign(t, jwt.SigningMethodHS256, secret, with("x", strings.Repeat("x", 64<<10))), "not logged in, token_too_long"},
 			{"no JWT", "x", "not logged in, token_malformed"},
 			{"dots", "..", "not logged in, token_malformed"},
 			{"no topics", sign(t, jwt.SigningMethodHS256, secret, with("freshet", map[string]any{"read": []string{}})), "forbidden, token_topic"},

@@ -1,12 +1,15 @@
 package access
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 	"time"
+	"unicode/utf16"
 )
 
 // lookEvery is how often files are checked for changes.
@@ -40,12 +43,33 @@ func (f *file) read() (changed bool, err error) {
 	}
 	if err == nil {
 		f.changed, f.size = info.ModTime(), info.Size()
-		err = f.take(text)
+		err = f.take(toUTF8(text))
 	}
 	if err != nil {
 		return false, fmt.Errorf("%s: %s: %w", f.key, f.path, err)
 	}
 	return true, nil
+}
+
+// toUTF8 removes a BOM and converts UTF-16, which Windows PowerShell writes. Without a BOM, UTF-16
+// shows in the zero byte of its first character.
+func toUTF8(text []byte) []byte {
+	var order binary.ByteOrder
+	switch {
+	case len(text) < 2:
+	case text[0] == 0xff && text[1] == 0xfe, text[1] == 0:
+		order = binary.LittleEndian
+	case text[0] == 0xfe && text[1] == 0xff, text[0] == 0:
+		order = binary.BigEndian
+	}
+	if order != nil {
+		units := make([]uint16, len(text)/2)
+		for i := range units {
+			units[i] = order.Uint16(text[2*i:])
+		}
+		text = []byte(string(utf16.Decode(units)))
+	}
+	return bytes.TrimPrefix(text, []byte("\uFEFF"))
 }
 
 // look reads the file if it has changed. It logs a change, and each failure once.

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/MicahParks/jwkset"
 	"github.com/golang-jwt/jwt/v5"
 )
 
@@ -46,6 +45,7 @@ type keys struct {
 	began    time.Time   // when the last fetch began
 	fetching bool
 	failed   bool     // the last fetch has failed
+	skipped  string   // keySet.skipped as last logged
 	waiting  []func() // called after the current fetch
 }
 
@@ -62,7 +62,7 @@ func (rs *rules) newKeys() *keys {
 	}
 	if isURL(c.Keys) {
 		k.url = c.Keys
-		k.client = http.Client{Transport: bounded{c.Transport}, CheckRedirect: noRedirects}
+		k.client = http.Client{Transport: c.Transport, Timeout: fetchTimeout, CheckRedirect: noRedirects}
 	}
 	return k
 }
@@ -80,17 +80,14 @@ func (k *keys) find(token *jwt.Token) (*signer, error) {
 	k.mu.Lock()
 	signers, choose := k.signers, k.choose
 	k.mu.Unlock()
-	if len(signers) == 0 {
+	if choose == nil {
 		return nil, errNoKeys
 	}
 	key, err := choose(token)
-	if errors.Is(err, jwkset.ErrKeyNotFound) {
-		return nil, errUnknownKey
-	}
 	if err != nil {
 		return nil, err
 	}
-	if several, ok := key.(jwt.VerificationKeySet); ok { // the token names no key
+	if several, ok := key.(jwt.VerificationKeySet); ok { // the token names no single key
 		text := token.Raw[:strings.LastIndexByte(token.Raw, '.')]
 		for _, key = range several.Keys {
 			if token.Method.Verify(text, token.Signature, key) == nil {

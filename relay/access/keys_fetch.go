@@ -2,14 +2,10 @@ package access
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"time"
-
-	"github.com/MicahParks/jwkset"
-	"github.com/MicahParks/keyfunc/v3"
-	"github.com/golang-jwt/jwt/v5"
 )
 
 const (
@@ -48,9 +44,9 @@ func (k *keys) fetch(then func()) bool {
 
 // get fetches the keys.
 func (k *keys) get(ctx context.Context) {
-	keys, choose, err := k.request(ctx)
+	set, err := k.request(ctx)
 	if err == nil {
-		k.replace(keys, choose)
+		k.use(set)
 	}
 	k.metrics.fetch(err == nil).Inc()
 
@@ -78,39 +74,42 @@ func (k *keys) get(ctx context.Context) {
 	}
 }
 
-func (k *keys) request(ctx context.Context) (keys []any, choose jwt.Keyfunc, err error) {
-	storage, err := jwkset.NewStorageFromHTTP(k.url, jwkset.HTTPClientStorageOptions{Client: &k.client, Ctx: ctx, HTTPTimeout: fetchTimeout})
-	if err != nil {
-		return nil, nil, err
+// use replaces the keys by a fetched set, and warns when it becomes empty or has a new unusable key.
+func (k *keys) use(set *keySet) {
+	k.mu.Lock()
+	wasEmpty, skipped := k.choose != nil && len(k.signers) == 0, k.skipped
+	k.skipped = set.skipped
+	k.mu.Unlock()
+	k.replace(set.publicKeys(), set.choose)
+	if set.skipped != "" && set.skipped != skipped {
+		k.log.Warn("unusable key was skipped", "url", k.url, "error", set.skipped)
 	}
-	set, err := keyfunc.New(keyfunc.Options{Storage: storage, UseWhitelist: []jwkset.USE{jwkset.UseSig, ""}})
-	if err != nil {
-		return nil, nil, err
+	if len(set.keys) == 0 && !wasEmpty {
+		k.log.Error("key set has no signature key, so its tokens are refused", "url", k.url)
 	}
-	all, err := set.VerificationKeySet(ctx)
-	for _, key := range all.Keys {
-		if _, secret := key.([]byte); !secret {
-			keys = append(keys, key)
-		}
-	}
-	if err == nil && len(keys) == 0 {
-		err = errors.New("there is no public key in the answer")
-	}
-	return keys, set.Keyfunc, err
 }
 
-// bounded reads at most mostKeyBytes of an answer.
-type bounded struct{ http.RoundTripper }
-
-func (b bounded) RoundTrip(r *http.Request) (*http.Response, error) {
-	res, err := b.RoundTripper.RoundTrip(r)
-	if err == nil {
-		res.Body = struct {
-			io.Reader
-			io.Closer
-		}{io.LimitReader(res.Body, mostKeyBytes), res.Body}
+func (k *keys) request(ctx context.Context) (*keySet, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, k.url, nil)
+	if err != nil {
+		return nil, err
 	}
-	return res, err
+	res, err := k.client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("the key server responded %d, not 200", res.StatusCode)
+	}
+	text, err := io.ReadAll(io.LimitReader(res.Body, mostKeyBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > mostKeyBytes {
+		return nil, fmt.Errorf("the key set is larger than %d bytes", mostKeyBytes)
+	}
+	return parseKeySet(text)
 }
 
 // noRedirects makes a client return redirects instead of following them.

@@ -3,17 +3,16 @@ package access
 import (
 	"crypto/sha256"
 	"crypto/subtle"
-	"errors"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // A Publisher may publish and end topics with a static token. The relay compares the token with its list.
 type Publisher struct {
 	Token  string   // "" = the tokens are in File
-	File   string   // tokens, one a line, all of them valid; it is read again when it changes
+	File   string   // tokens, one a line, and # comments; it is read again when it changes
 	Topics []string // patterns of the topics that it may publish to; none = all
 }
 
@@ -22,6 +21,9 @@ type publisher struct {
 	// static after construction
 	authorizer *Authorizer
 	topics     patterns
+	path       string // of the file; "" = none
+
+	loaded atomic.Bool // the file has been read once
 
 	mu     sync.Mutex
 	tokens []staticToken
@@ -36,7 +38,7 @@ type staticToken struct {
 var never = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func (a *Authorizer) newPublisher(p Publisher) *publisher {
-	own := &publisher{authorizer: a, topics: p.Topics}
+	own := &publisher{authorizer: a, topics: p.Topics, path: p.File}
 	if len(own.topics) == 0 {
 		own.topics = patterns{"*"}
 	}
@@ -44,16 +46,6 @@ func (a *Authorizer) newPublisher(p Publisher) *publisher {
 		own.replace(p.Token)
 	}
 	return own
-}
-
-// readFile replaces the tokens by those of a file.
-func (p *publisher) readFile(text []byte) error {
-	tokens := strings.Fields(string(text))
-	if len(tokens) == 0 {
-		return errors.New("contains no token")
-	}
-	p.replace(tokens...)
-	return nil
 }
 
 // replace replaces the tokens. The grants of old ones end.

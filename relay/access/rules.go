@@ -46,6 +46,11 @@ func (a *Authorizer) newRules(c Config, before *rules) (*rules, error) {
 			return nil, fmt.Errorf("access.public[%d]: %w", i, err)
 		}
 	}
+	for i, p := range c.Read {
+		if example, _ := fillSubject(p, "sub"); sse.CheckPattern(example) != nil {
+			return nil, fmt.Errorf("access.read[%d]: %q is not a pattern like news/* or users/{sub}/*", i, p)
+		}
+	}
 	rs.takeKeys(before)
 	if err := rs.takePublishers(before); err != nil {
 		return nil, err
@@ -75,7 +80,8 @@ func (rs *rules) takeKeys(before *rules) {
 	if c.Secret == "" && c.Keys == "" {
 		return
 	}
-	if c.Secret == old.Secret && c.Keys == old.Keys && c.Issuer == old.Issuer && c.Audience == old.Audience {
+	if c.Secret == old.Secret && c.Keys == old.Keys && c.Issuer == old.Issuer && c.Audience == old.Audience &&
+		c.claimName() == old.claimName() && slices.Equal(c.Read, old.Read) {
 		rs.keys, rs.tokens = before.keys, before.tokens
 	} else {
 		rs.keys = rs.newKeys()

@@ -13,8 +13,8 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// mostToken is the largest token in bytes. Browsers keep no larger cookie.
-const mostToken = 4096
+// mostToken is the largest token in bytes. Tokens that list a user's groups reach tens of KiB.
+const mostToken = 64 << 10
 
 // clockSkew is how far an issuer's clock can be from the relay's.
 const clockSkew = 5 * time.Second
@@ -55,6 +55,7 @@ func TokenID(token string) string {
 // tokens checks and reads signed tokens.
 type tokens struct {
 	// static after construction
+	config Config
 	keys   *keys
 	parser *jwt.Parser
 }
@@ -68,7 +69,7 @@ func (rs *rules) newTokens() *tokens {
 	if c.Audience != "" {
 		options = append(options, jwt.WithAudience(c.Audience))
 	}
-	return &tokens{keys: rs.keys, parser: jwt.NewParser(options...)}
+	return &tokens{config: *c, keys: rs.keys, parser: jwt.NewParser(options...)}
 }
 
 // read returns the content of a token, or why it is invalid. If no known key has signed the token, it may be meant for
@@ -77,9 +78,9 @@ func (t *tokens) read(text string) (*login, *Verdict) {
 	if len(text) > mostToken {
 		return nil, undecided(tooLong, "the token is %d bytes long, the limit is %d", len(text), mostToken)
 	}
-	var c Claims
+	var p payload
 	var by *signer
-	token, err := t.parser.ParseWithClaims(text, &c, func(token *jwt.Token) (any, error) {
+	token, err := t.parser.ParseWithClaims(text, &p, func(token *jwt.Token) (any, error) {
 		if _, is := token.Header[jwt.HeaderCritical]; is {
 			return nil, errCritical // RFC 7515, section 4.1.11
 		}
@@ -91,6 +92,10 @@ func (t *tokens) read(text string) (*login, *Verdict) {
 	})
 	if err != nil {
 		return nil, t.refuse(token, err)
+	}
+	c, err := t.config.claims(&p)
+	if err != nil {
+		return nil, undecided(malformed, "%v", err)
 	}
 	id := cmp.Or(c.ID, SignedID(text))
 	l := &login{
@@ -115,6 +120,9 @@ func (t *tokens) refuse(token *jwt.Token, err error) *Verdict {
 	case errors.Is(err, errCritical):
 		return undecided(algorithm, "the token needs an extension (crit) that is not known here")
 	case errors.Is(err, jwt.ErrTokenMalformed):
+		if token != nil && token.Header["alg"] != nil {
+			return undecided(malformed, "the token is damaged, or one of its claims sub, jti, iss, aud, exp, nbf and iat has the wrong type")
+		}
 		return undecided(malformed, "the token is not a JWT")
 	case token.Method == nil || !slices.Contains(t.keys.methods, token.Method.Alg()):
 		return undecided(algorithm, "the token is signed with an algorithm that is not taken here")

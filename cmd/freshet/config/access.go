@@ -22,6 +22,11 @@ func (l *loader) checkAccess() {
 
 	a := l.config.Access
 	l.checkPatterns("access.public", a.Public)
+	for i, p := range a.Read {
+		if sse.CheckPattern(strings.ReplaceAll(p, "{sub}", "sub")) != nil {
+			l.complain(fmt.Sprintf("access.read[%d]", i), fmt.Sprintf("%q is not a pattern like news/* or users/{sub}/*", p))
+		}
+	}
 	for _, text := range []struct{ key, value string }{
 		{"access.secret", a.Secret}, {"access.keys", a.Keys}, {"access.issuer", a.Issuer}, {"access.audience", a.Audience},
 	} {
@@ -46,6 +51,7 @@ func (l *loader) checkAccess() {
 		set bool
 	}{
 		{"access.issuer", a.Issuer != ""}, {"access.audience", a.Audience != ""}, {"access.cookie", a.Cookie != ""}, {"access.query", a.Query},
+		{"access.claim", a.Claim != "" && a.Claim != "freshet"}, {"access.read", len(a.Read) > 0},
 	} {
 		if k.set && !signed {
 			l.complain(k.key, "is about tokens, which need access.secret or access.keys")

@@ -138,7 +138,9 @@ type Access struct {
 	Audience string   `key:"audience"`
 	Cookie   string   `key:"cookie"`
 	Query    bool     `key:"query"`
-	Ask      string   `key:"ask"` // URL of the application
+	Ask      string   `key:"ask"`   // URL of the application
+	Claim    string   `key:"claim"` // that has a token's rights
+	Read     []string `key:"read"`  // patterns for any valid token, with {sub}
 }
 
 // CORS says which pages of other sites may subscribe.

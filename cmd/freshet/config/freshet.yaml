@@ -85,7 +85,7 @@ compress:                     # for clients that accept gzip; each event is comp
 publish:
   tokens: []                  # whoever sends one of these as bearer token may publish and end topics; none: nobody may, unless the
                               # relay was started with "freshet run -dev". An entry may also be {file: /run/secrets/publishers},
-                              # with a token on each line, which is read again when it changes. {token: ..., topics: [scores/*]}
+                              # with a token on each line and # comments, which is read again when it changes. {token: ..., topics: [scores/*]}
                               # or {file: ..., topics: [...]} allows these topics only
 
 access:                       # who may read: everybody, until secret, keys or ask is set. The first rule that applies decides:
@@ -95,6 +95,10 @@ access:                       # who may read: everybody, until secret, keys or a
   keys: ""                    # tokens signed with a public key in this PEM file, read again when it changes, or in the JWKS at this URL
   issuer: ""                  # what a token must have as "iss"; "": anything
   audience: ""                # what it must have as "aud"; "": anything
+  claim: freshet              # the claim that has a token's rights: a name such as https://example.com/relay, or a path such as
+                              # app_metadata.relay
+  read: []                    # topics that any valid token may read, also without that claim, like ["news/*", "users/{sub}/*"]. {sub}
+                              # is the token's subject; one that is not a single segment of a topic name matches nothing
   cookie: ""                  # the cookie that may hold a token; "": tokens come as "Authorization: Bearer" only
   query: false                # true: also as ?access_token=..., for clients that can send neither; URLs end up in logs and histories
   ask: ""                     # URL of your application, which decides about everybody else. It gets a GET with

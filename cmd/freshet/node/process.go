@@ -45,6 +45,7 @@ func (p Process) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	logAccess(log, conf)
 	n.reloader = &reloader{node: n, hangups: hangups, layers: p.Config, level: &level, current: conf}
 	n.background = append(n.background, n.reloader.watch, new(collector).run, n.startSuccessors)
 	socket, _ := config.Lookup(p.Config.Environ, "NOTIFY_SOCKET")

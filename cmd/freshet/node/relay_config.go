@@ -74,6 +74,8 @@ func AccessConfig(c *config.Config) access.Config {
 		Cookie:   c.Access.Cookie,
 		Query:    c.Access.Query,
 		Ask:      c.Access.Ask,
+		Claim:    c.Access.Claim,
+		Read:     c.Access.Read,
 	}
 	for _, t := range c.Publish.Tokens {
 		a.Publishers = append(a.Publishers, access.Publisher(t))

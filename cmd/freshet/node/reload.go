@@ -72,6 +72,9 @@ func (r *reloader) reload() (done Reloaded, err error) {
 			done.Restart = append(done.Restart, key)
 		}
 	}
+	if slices.ContainsFunc(done.Changed, func(key string) bool { return key == "publish.tokens" || strings.HasPrefix(key, "access.") }) {
+		logAccess(r.node.log, c)
+	}
 	inUse := *r.current
 	inUse.Take(c, done.Changed)
 	r.current = &inUse
