@@ -26,6 +26,9 @@ const (
 	TypeState = ReservedPrefix + "state" // the newest event of each key follows, and replaces what was known before
 	TypeEnd   = ReservedPrefix + "end"   // the topic has ended
 	TypeAuth  = ReservedPrefix + "auth"  // the subscriber's login is about to end, or has ended
+
+	TypeSource = ReservedPrefix + "source" // the source of the topic is down, or is back
+	TypeKeys   = ReservedPrefix + "keys"   // the values of the keys that were added to a filter have been sent
 )
 
 // Control reports whether the event is a control event.

@@ -2,6 +2,7 @@ package topic
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"freshet/relay/push"
 )
@@ -9,7 +10,8 @@ import (
 // An audience has a topic's subscribers, and wakes them when there is something new. A wake-up carries no data: each
 // subscriber reads from its own place to the head of the log.
 type audience struct {
-	waiting push.Wakers // subscribers whose stream has not begun
+	waiting push.Wakers                  // subscribers whose stream has not begun
+	source  atomic.Pointer[sourceStatus] // nil = it was never down
 
 	// mu guards what follows. Fanout.Wake is called with it held.
 	mu      sync.Mutex

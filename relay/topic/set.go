@@ -61,6 +61,7 @@ type Set struct {
 	copies  budget       // see Subscriber.sendPart
 
 	archives   archives
+	sources    sources
 	drain      departure       // of all subscribers
 	running    context.Context // ends with Run
 	stop       context.CancelFunc
