@@ -88,7 +88,7 @@ type Node struct {
 	now     time.Time
 	wakeAt  time.Time                      // when the loop's timer fires; zero: the loop has not begun
 	ticket  uint64                         // the last one
-	answers map[uint64]chan<- agree.Result // by ticket; each has capacity 1
+	answers map[uint64]chan<- agree.Answer // by ticket; each has room for its answers
 	routes  map[uint64]func(agree.Route)   // by ticket
 	roster  *roster
 	changes changes
@@ -136,7 +136,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.configure(&config)
 	}
 	n.relay = agree.New(config)
-	n.answers, n.routes = map[uint64]chan<- agree.Result{}, map[uint64]func(agree.Route){}
+	n.answers, n.routes = map[uint64]chan<- agree.Answer{}, map[uint64]func(agree.Route){}
 	n.metrics = newMetrics(n.Metrics)
 	n.changes.log = n.Log
 	var parts []func(context.Context) error

@@ -169,7 +169,7 @@ func (n *Node) carryOut(out agree.Output) {
 		case agree.Answer:
 			if answer := n.answers[d.Ticket]; answer != nil {
 				delete(n.answers, d.Ticket)
-				answer <- d.Result
+				answer <- d
 			}
 		case agree.Resumed:
 			if f := n.routes[d.Ticket]; f != nil {

@@ -193,7 +193,7 @@ func (n *Node) publish(ctx context.Context, topic string, entries []agree.Entry)
 	if len(entries) == 0 {
 		return agree.Result{}, nil
 	}
-	answer := make(chan agree.Result, 1)
+	answer := make(chan agree.Answer, 1)
 	ok := n.runOrPost(func() {
 		n.ticket++
 		n.answers[n.ticket] = answer
@@ -203,8 +203,8 @@ func (n *Node) publish(ctx context.Context, topic string, entries []agree.Entry)
 		return res, ErrClosed
 	}
 	select {
-	case res = <-answer:
-		return res, nil
+	case a := <-answer:
+		return a.Result, nil
 	case <-ctx.Done():
 		return res, context.Cause(ctx)
 	case <-n.ended:

@@ -12,7 +12,6 @@ import (
 
 	"freshet/origin/sse"
 	"freshet/relay/access"
-	"freshet/relay/clients"
 	"freshet/relay/topic"
 )
 
@@ -33,24 +32,7 @@ func newAuthorizer(c *Config) (*access.Authorizer, error) {
 // Only a bearer token is proof. An address is not: requests through a proxy or a tunnel on this machine come from a
 // loopback address. A cookie is not, either: browsers add it to requests from pages of other sites.
 func (r *Relay) mayPublish(req *http.Request, query url.Values, action access.Action, topic string) (access.Verdict, *Problem) {
-	v, ask := r.access.Decide(access.Request{
-		Action: action, Topic: topic, Credentials: r.access.Credentials(req, query), Client: clients.ParseAddr(req.RemoteAddr),
-	})
-	if ask != nil {
-		decided := make(chan access.Verdict, 1)
-		ask(func(v access.Verdict) { decided <- v })
-		select {
-		case v = <-decided:
-		case <-req.Context().Done():
-		}
-	}
-	switch {
-	case v.Answer == access.Allowed:
-		return v, nil
-	case r.config.Dev:
-		return access.Verdict{}, r.checkDev(req)
-	}
-	return v, problemOf(&v)
+	return r.authorize(req.Context(), r.publisherOf(req, query), access.Request{Action: action, Topic: topic})
 }
 
 // checkDev is mayPublish for Config.Dev. Everybody on this machine may publish and watch, except pages of other sites in

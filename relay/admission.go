@@ -18,7 +18,8 @@ type admission struct {
 	publishes   *clients.Quota // without a limit for each client, since publishers have tokens
 	crowd       crowd
 
-	someLeft push.Signal // woken after a subscriber left
+	someLeft    push.Signal  // woken after a subscriber left
+	batchMemory atomic.Int64 // bytes that batches in progress have reserved
 }
 
 func newAdmission(c *Config, connections *clients.Quota) *admission {

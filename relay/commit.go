@@ -20,11 +20,22 @@ type Receipt struct {
 
 // commit commits the events. The arguments are those of Logs.Commit.
 func (r *Relay) commit(ctx context.Context, topic, key string, number uint64, events ...ringbuf.Entry) (Receipt, error) {
+	if err := r.checkUpgraded(topic); err != nil {
+		return Receipt{}, err
+	}
 	id, count, fresh, err := r.config.Logs.Commit(ctx, sse.LogName(topic), key, number, events)
 	if err != nil {
 		return Receipt{}, r.explain(err, key)
 	}
 	return Receipt{ID: id, Count: count, Duplicate: fresh == 0}, nil
+}
+
+// checkUpgraded refuses a name that an older relay of the cluster would not serve to subscribers.
+func (r *Relay) checkUpgraded(topic string) error {
+	if logs, ok := r.config.Logs.(interface{ RequireUpgraded(string) error }); ok && !sse.PlainTopic(topic) {
+		return logs.RequireUpgraded("a topic name with characters other than A-Z a-z 0-9 . _ ~ - /")
+	}
+	return nil
 }
 
 // explain turns an error of Logs into a Problem that names the field or the limit. key is the key of the request.

@@ -49,6 +49,7 @@ type metrics struct {
 	joins   *prometheus.CounterVec
 	posts   *prometheus.CounterVec
 	hits    limitHits
+	batches *prometheus.CounterVec // refused, by batchLimit
 }
 
 func (m *metrics) joined(how joined) { m.joins.WithLabelValues(string(how)).Inc() }
@@ -78,6 +79,10 @@ func newMetrics(r *Relay) *metrics {
 	m.posts = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_publishes_total", Help: "Publish requests that are over, by outcome."}, []string{"outcome"})
 	for _, how := range []posted{postedCommitted, postedDuplicate, postedConflict, postedRefused, postedFailed} {
 		m.posts.WithLabelValues(string(how))
+	}
+	m.batches = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_batch_limit_hits_total", Help: "Batches refused at one of their fixed limits."}, []string{"limit"})
+	for _, name := range []batchLimit{limitBatchItems, limitBatchEvents, limitBatchBytes, limitBatchFanout, limitBatchMemory} {
+		m.batches.WithLabelValues(string(name))
 	}
 	if r.config.HTTP3 != nil {
 		m.invited = register.NewCounter(prometheus.CounterOpts{Name: "freshet_relay_http3_invitations_total", Help: "Answers that told the client of HTTP/3."})

@@ -20,9 +20,11 @@ type Problem struct {
 	Limit  string `json:"limit,omitempty"` // as in the configuration: limits.event_bytes
 	Max    int64  `json:"max,omitempty"`   // the limit's value
 	Count  uint64 `json:"count,omitempty"` // events committed before the refusal, as in an acknowledgement
+	Item   int    `json:"item,omitempty"`  // the item of a batch, counted from 1
 
-	allow string        // for Allow, with 405
-	after time.Duration // for Retry-After, with 503
+	partial *partialBatch // further members, if a batch failed during its commit
+	allow   string        // for Allow, with 405
+	after   time.Duration // for Retry-After, with 503
 }
 
 func (p *Problem) Error() string { return "relay: " + p.Detail }
@@ -70,7 +72,15 @@ func (p *Problem) write(w http.ResponseWriter) {
 
 // line returns the problem as one line of JSON.
 func (p *Problem) line() []byte {
-	b, err := json.Marshal(p)
+	var members any = p
+	if p.partial != nil {
+		members = struct {
+			*Problem
+			*partialBatch
+			Count uint64 `json:"count"` // even if 0
+		}{p, p.partial, p.Count}
+	}
+	b, err := json.Marshal(members)
 	if err != nil {
 		panic(err) // strings and numbers only
 	}

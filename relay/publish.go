@@ -14,7 +14,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
+	"freshet/origin/charset"
 	"freshet/origin/sse"
 	"freshet/relay/access"
 	"freshet/ringbuf"
@@ -23,7 +25,7 @@ import (
 // maxKey is the largest Idempotency-Key, and the largest key of an event, in bytes.
 const maxKey = 256
 
-// publish answers a POST: one event, or a stream of them.
+// publish answers a POST: one event, a stream of them, or a batch.
 func (r *Relay) publish(w http.ResponseWriter, req *http.Request) {
 	stream := isMedia(req.Header.Get("Content-Type"), "text/event-stream")
 	if stream {
@@ -31,11 +33,22 @@ func (r *Relay) publish(w http.ResponseWriter, req *http.Request) {
 		// always duplex, and returns an error here.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 	}
+	if isBatch(req) {
+		r.publishBatch(w, req)
+		return
+	}
 	parameters := []string{"topic", "id", "event", "key", "remove", "end"}
 	if stream {
 		parameters = []string{"topic", "end"} // its events have their own fields
 	}
 	topic, query, who, problem := r.publisherTopic(req, parameters...)
+	switch subscribing := checkNotSubscribing(req.Header); {
+	case subscribing == nil:
+	case problem == nil || problem.Status == http.StatusBadRequest:
+		problem = subscribing
+	default:
+		problem.Detail += "; " + subscribing.Detail
+	}
 	if problem == nil && r.draining() {
 		problem = stoppingProblem()
 	}
@@ -191,6 +204,12 @@ func validate(e sse.Event) error {
 	if err := e.Validate(); err != nil {
 		return fieldProblem(err)
 	}
+	if !utf8.ValidString(e.Type) {
+		return badField("event", "event is not valid UTF-8")
+	}
+	if !utf8.ValidString(e.Key) {
+		return badField("key", "key is not valid UTF-8")
+	}
 	if len(e.Key) > maxKey {
 		return badField("key", "key is %d bytes long, the limit is %d", len(e.Key), maxKey)
 	}
@@ -235,16 +254,24 @@ func (r *Relay) readBody(w http.ResponseWriter, req *http.Request) ([]byte, erro
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(r.config.Stall))
 	defer control.SetReadDeadline(time.Time{})
+	text, problem := asUTF8(req.Header, req.Body)
+	if problem != nil {
+		return nil, problem
+	}
 	var buf bytes.Buffer
 	if req.ContentLength > 0 {
 		buf.Grow(int(req.ContentLength) + bytes.MinRead)
 	}
-	n, err := buf.ReadFrom(io.LimitReader(req.Body, int64(most)+1))
+	n, err := buf.ReadFrom(io.LimitReader(text, int64(most)+1))
 	switch {
 	case n > int64(most):
 		return nil, r.eventTooLarge()
 	case err != nil:
 		return nil, cutShort(err)
+	}
+	// A file's byte order mark is not part of its text, and JSON.parse fails on it.
+	if data, marked := bytes.CutPrefix(buf.Bytes(), []byte(charset.BOM)); marked && !isMedia(req.Header.Get("Content-Type"), "application/octet-stream") {
+		return data, nil
 	}
 	return buf.Bytes(), nil
 }
@@ -262,8 +289,11 @@ func discardBody(w http.ResponseWriter, req *http.Request) {
 	_, _ = io.CopyN(io.Discard, req.Body, discardBytes)
 }
 
-// cutShort returns the answer to a body that ended early. The client may be gone.
+// cutShort returns the answer to a body that could not be read to its end. The client may be gone.
 func cutShort(err error) *Problem {
+	if invalid, ok := errors.AsType[*charset.InvalidError](err); ok {
+		return badField("data", "the body has %v; send UTF-8, or declare the body's charset in Content-Type", invalid)
+	}
 	var timeout interface{ Timeout() bool }
 	if errors.As(err, &timeout) && timeout.Timeout() {
 		return newProblem(http.StatusRequestTimeout, "the body did not come in time")

@@ -31,6 +31,7 @@ type publication struct {
 
 	// owned by the handler
 	decoder sse.Decoder
+	format  formatCheck
 	number  uint64  // of the last event that was read, counted from 1 under the key
 	total   Receipt // of the last group
 	fresh   bool    // some events were new
@@ -46,6 +47,10 @@ type publication struct {
 // If ends is true, the topic ends after the body, if that is complete.
 func (r *Relay) publishStream(w http.ResponseWriter, req *http.Request, topic, key string, grant *access.Grant, ends bool) {
 	offset, problem := publishOffset(req.Header, key)
+	var body io.Reader
+	if problem == nil {
+		body, problem = asUTF8(req.Header, req.Body)
+	}
 	if problem != nil {
 		r.refusePublish(w, req, problem)
 		return
@@ -65,15 +70,14 @@ func (r *Relay) publishStream(w http.ResponseWriter, req *http.Request, topic, k
 	if accepts(req.Header, "application/x-ndjson") {
 		ack = p.acknowledge(w, req, control)
 	}
-	body := io.Reader(req.Body)
 	if !r.config.Logs.CommitsAlone() {
 		p.most = mostAhead
-		ahead := newReadAhead(req.Body)
+		ahead := newReadAhead(body)
 		defer ahead.stop(interrupt)
 		body = ahead
 	}
 	err := p.run(req.Context(), body, ack)
-	if err == nil && ends && !p.decoder.Partial() {
+	if err == nil && ends {
 		err = p.end(req.Context())
 	}
 	switch {
@@ -154,6 +158,9 @@ func (p *publication) run(ctx context.Context, body io.Reader, ack func() error)
 		}
 		n, readErr := body.Read(chunk)
 		full = n == len(chunk) && readErr == nil
+		if problem := p.format.chunk(chunk[:n]); problem != nil {
+			return problem
+		}
 		p.decoder.Feed(chunk[:n])
 		refusal := p.gather()
 		if len(p.events) > 0 {
@@ -170,6 +177,9 @@ func (p *publication) run(ctx context.Context, body io.Reader, ack func() error)
 		case refusal != nil:
 			return refusal
 		case readErr == io.EOF:
+			if problem := p.format.end(&p.decoder, p.total.Count > 0); problem != nil {
+				return problem
+			}
 			return nil // see incomplete
 		case readErr != nil && p.relay.draining():
 			return stoppingProblem()
@@ -193,6 +203,10 @@ func (p *publication) gather() error {
 	p.bytes, p.events = p.bytes[:0], p.events[:0]
 	var e sse.Event
 	for p.decoder.Next(&e) {
+		if e.Topic != "" && e.Topic != p.topic {
+			return badField("topic", "event %d names the topic %q, but this stream goes to %q; post to /events for several topics",
+				p.number+uint64(len(p.events))+1, clip(e.Topic), p.topic)
+		}
 		if err := validate(e); err != nil {
 			return err
 		}
@@ -228,21 +242,27 @@ func (p *publication) commit(ctx context.Context) error {
 	return nil
 }
 
-// end ends the topic, if the publisher still may publish.
+// end ends the topic, if the body was complete and the publisher still may publish.
 func (p *publication) end(ctx context.Context) error {
 	if refusal := p.refusal(); refusal != nil {
 		return refusal
+	}
+	if why := p.incomplete(); why != "" {
+		return badField("end", "the topic stays open, because %s", why)
 	}
 	return p.relay.End(ctx, p.topic)
 }
 
 // refusal returns why the publisher may no longer publish; nil = it may.
-func (p *publication) refusal() *Problem {
-	if p.grant == nil {
+func (p *publication) refusal() *Problem { return checkGrant(p.grant) }
+
+// checkGrant returns why a grant has ended; nil = it has not.
+func checkGrant(grant *access.Grant) *Problem {
+	if grant == nil {
 		return nil
 	}
 	now := time.Now()
-	switch ends, _ := p.grant.Ends(now); {
+	switch ends, _ := grant.Ends(now); {
 	case ends.IsZero():
 		return newProblem(http.StatusForbidden, "the token was revoked")
 	case !ends.After(now):

@@ -38,6 +38,7 @@ type submission struct {
 	loaded    int // how many of them are on their way
 	until     instant
 	committed uint64 // how many of its events earlier batches have committed
+	chained   bool   // it continues the submission before it, see PublishEach
 }
 
 // batch is what was sent to the owner in one message.
@@ -66,11 +67,19 @@ type pullKey struct {
 func (r *Relay) Publish(now time.Time, name string, entries []Entry, ticket uint64) {
 	r.set(now)
 	t := r.topic(name)
-	b := &t.outbox
-	if b.queued > 0 && b.queued+len(entries) > r.cfg.Queue {
+	if t.outbox.lacksRoom(len(entries), r.cfg.Queue) {
 		r.decide(Answer{ticket, Result{Outcome: Full}})
 		return
 	}
+	r.accept(t, submission{ticket: ticket, entries: entries})
+	t.mark(r)
+	r.forward(t)
+	r.flush()
+}
+
+// accept completes the entries of a submission, and queues it.
+func (r *Relay) accept(t *topic, s submission) {
+	b, entries := &t.outbox, s.entries
 	if entries[0].Key == (Key{}) {
 		b.addKeys(r, entries)
 	}
@@ -80,10 +89,8 @@ func (r *Relay) Publish(now time.Time, name string, entries []Entry, ticket uint
 			e.Sum = sum(e.ID, e.Body)
 		}
 	}
-	b.add(submission{ticket: ticket, entries: entries, until: r.now.Add(r.cfg.Patience)})
-	t.mark(r)
-	r.forward(t)
-	r.flush()
+	s.until = r.now.Add(r.cfg.Patience)
+	b.add(s)
 }
 
 // addKeys gives entries a key, and counts them under it.
@@ -133,7 +140,7 @@ func (b *outbox) nextBatch(events int, lim Limits) (parts [][]Entry, more bool) 
 			parts = append(parts, entries[:n:n])
 		}
 		if s.loaded += n; n < len(entries) {
-			return parts, n > 0
+			return parts, n > 0 || s.chained
 		}
 	}
 	return parts, false
@@ -520,6 +527,7 @@ func (r *Relay) onPublished(t *topic, from string, m Published) {
 		r.decide(Answer{s.ticket, res})
 		b.dropFirst()
 	}
+	r.refuseChained(b, m.Results[len(m.Results)-1].Outcome)
 	r.forward(t)
 }
 

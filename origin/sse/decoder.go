@@ -52,6 +52,7 @@ type Decoder struct {
 	hasRetry bool
 	comments uint64
 	skipped  uint64
+	ignored  uint64
 }
 
 var bom = [...]byte{0xEF, 0xBB, 0xBF}
@@ -137,6 +138,9 @@ func (d *Decoder) Comments() uint64 { return d.comments }
 
 // Skipped returns how many events of the stream were skipped because they were too large.
 func (d *Decoder) Skipped() uint64 { return d.skipped }
+
+// Ignored returns how many lines of the stream had an unknown field name.
+func (d *Decoder) Ignored() uint64 { return d.ignored }
 
 // Partial reports whether an event has begun and not ended. It is lost if the stream ends
 // now.
@@ -226,6 +230,8 @@ func (d *Decoder) field(line []byte) {
 		if ms, ok := digits(value); ok {
 			d.retry, d.hasRetry = ms, true
 		}
+	default:
+		d.ignored++
 	}
 }
 

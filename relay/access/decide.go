@@ -20,6 +20,9 @@ type Request struct {
 	Topic  string // its canonical name; "" for Watch
 	Credentials
 	Client netip.Addr // its share of the limits counts
+
+	// Batch asks to Publish without a Topic. If that is allowed, Verdict.Shows tells to which topics.
+	Batch bool
 }
 
 // Answer is the answer to a client.
@@ -44,7 +47,7 @@ type Verdict struct {
 	Grant     *Grant // ends the permission; nil = it does not end
 	Publisher string // owner of the client's idempotency keys: the same at every relay, and for all tokens of a subject; "" = none
 
-	topics patterns // for Watch
+	topics patterns // for Watch and Request.Batch
 	open   bool     // no token has decided, so the application can be asked
 }
 
@@ -97,6 +100,9 @@ func (rs *rules) conclude(r *Request, v Verdict) (Verdict, func(func(Verdict))) 
 func (rs *rules) judge(r *Request) Verdict {
 	switch r.Action {
 	case Publish:
+		if r.Batch {
+			return rs.judgeBatch(r)
+		}
 		return rs.judgePublisher(r)
 	case Watch:
 		return rs.judgeWatcher(r)

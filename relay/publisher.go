@@ -1,0 +1,47 @@
+package relay
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"net/url"
+
+	"freshet/relay/access"
+	"freshet/relay/clients"
+)
+
+// A publisher is what decides whether a client may publish. It can outlive its request.
+type publisher struct {
+	credentials access.Credentials
+	client      netip.Addr
+	notLocal    *Problem // why Config.Dev does not admit it without a token
+}
+
+func (r *Relay) publisherOf(req *http.Request, query url.Values) publisher {
+	who := publisher{credentials: r.access.Credentials(req, query), client: clients.ParseAddr(req.RemoteAddr)}
+	if r.config.Dev {
+		who.notLocal = r.checkDev(req)
+	}
+	return who
+}
+
+// authorize decides a publisher's request, see mayPublish.
+func (r *Relay) authorize(ctx context.Context, who publisher, request access.Request) (access.Verdict, *Problem) {
+	request.Credentials, request.Client = who.credentials, who.client
+	v, ask := r.access.Decide(request)
+	if ask != nil {
+		decided := make(chan access.Verdict, 1)
+		ask(func(v access.Verdict) { decided <- v })
+		select {
+		case v = <-decided:
+		case <-ctx.Done():
+		}
+	}
+	switch {
+	case v.Answer == access.Allowed:
+		return v, nil
+	case r.config.Dev:
+		return access.Verdict{}, who.notLocal
+	}
+	return v, problemOf(&v)
+}
