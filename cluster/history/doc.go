@@ -10,7 +10,14 @@
 // record there. [Journal.OldTopics] returns the topics that still need the oldest file. Write as many bytes of them again as of new
 // records: then the files stay within a small multiple of the topics' size.
 //
-// Damage costs only the records that it hits: see frame.go.
+// Damage costs only the records that it hits (frame.go), and [Journal.Load] reports whose they were.
+//
+// The data files are format 1, which every release reads. All else is in side files that the first
+// release ignores, so they may be absent or, after a rollback, out of date:
+//
+//	index-0000000c-5be1...   the topic and the extension of each record (index.go)
+//	manifest                 the format, and which files of what size must exist (manifest.go)
+//	reserve                  renamed while records cannot be written (marker.go)
 //
 // A Journal is used by one goroutine at a time. It locks its folder against other processes.
 package history

@@ -12,36 +12,56 @@ func (j *Journal) Erase(topics []string) error {
 	for _, topic := range topics {
 		erase[topic] = true
 	}
-	var b []byte
+	var c contents
 	for _, f := range j.files {
-		var err error
-		if b, err = f.read(b); err != nil {
+		if err := j.read(f, &c); err != nil {
 			return err
 		}
-		var found []span
-		end := 0 // of the last record
-		for at, r := range frames(b, f.mark) {
-			if at.start-end >= minFrame {
-				found = append(found, span{end, at.start})
-			}
-			end = at.end
-			if newest, known := j.whole[r.Topic]; erase[r.Topic] && (!known || place{f, int64(at.start)}.before(newest)) {
-				found = append(found, at)
+		obsolete := func(topic string, record span) bool {
+			newest, known := j.whole[topic]
+			return erase[topic] && (!known || place{f, int64(record.start)}.before(newest))
+		}
+		records := selectFrames(c.data, f.mark, obsolete)
+		if err := f.overwrite(f.path, c.data, records); err != nil {
+			return err
+		}
+		erased := map[span]bool{}
+		for _, e := range c.entries {
+			if obsolete(e.Topic, e.id.span) {
+				erased[e.at] = true
 			}
 		}
-		if err := f.overwrite(b, found); err != nil {
+		entries := selectFrames(c.index, f.mark, func(_ string, at span) bool { return erased[at] })
+		if err := f.overwrite(f.indexPath(), c.index, entries); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// selectFrames returns the frames of a file that match, and its damaged ranges.
+func selectFrames(b []byte, m mark, match func(topic string, at span) bool) (found []span) {
+	end := 0 // of the last frame
+	for at, r := range frames(b, m) {
+		if at.start-end >= minFrame {
+			found = append(found, span{end, at.start})
+		}
+		if end = at.end; match(r.Topic, at) {
+			found = append(found, at)
+		}
+	}
+	if len(b)-end >= minFrame {
+		found = append(found, span{end, len(b)})
+	}
+	return found
+}
+
 // overwrite replaces frames, or damage, by blank frames, in b and on the disk.
-func (f *file) overwrite(b []byte, frames []span) error {
+func (f *file) overwrite(path string, b []byte, frames []span) error {
 	if len(frames) == 0 {
 		return nil
 	}
-	out, err := os.OpenFile(f.path, os.O_WRONLY, 0)
+	out, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}

@@ -28,14 +28,19 @@ const minFrame = headSize + 2 // without topic and text
 
 func appendFrame(dst []byte, m mark, r *Record) []byte {
 	at := len(dst)
+	dst = appendFrameFields(dst, m, r)
+	writeHeader(dst[at:])
+	return dst
+}
+
+// appendFrameFields appends a frame whose length and checksum are still zero.
+func appendFrameFields(dst []byte, m mark, r *Record) []byte {
 	dst = append(dst, m[:]...)
 	dst = append(dst, make([]byte, headSize-markSize)...)
 	dst = append(dst, byte(r.Kind))
 	dst = binary.AppendUvarint(dst, uint64(len(r.Topic)))
 	dst = append(dst, r.Topic...)
-	dst = append(dst, r.Text...)
-	writeHeader(dst[at:])
-	return dst
+	return append(dst, r.Text...)
 }
 
 // writeHeader writes the length and the checksum of a frame.

@@ -1,12 +1,15 @@
 package history
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -30,13 +33,25 @@ const (
 // A Journal has the records in one folder.
 type Journal struct {
 	// Static after construction.
-	folder string
-	lock   *os.File
+	folder   string
+	lock     *os.File
+	snapshot map[string]openFile // by path; nil unless the folder is read without its lock
+	opened
 
-	files []*file          // oldest first; records are appended to the newest
-	whole map[string]place // the newest whole record of each topic
-	out   *os.File         // the newest file; nil: not open
-	buf   []byte
+	files  []*file          // oldest first; records are appended to the newest
+	whole  map[string]place // the newest whole record of each topic
+	out    *os.File         // the newest file; nil: not open
+	buf    []byte
+	marker string // its current name; empty: there is none
+}
+
+// opened is what the side files said when the folder was opened.
+type opened struct {
+	manifest        *manifest // nil: none, or damaged
+	manifestDamaged bool
+	incomplete      bool     // see markerIncomplete
+	unwritten       []string // see markerUnwritten
+	compacted       []*file  // see dropCompacted
 }
 
 type file struct {
@@ -46,6 +61,22 @@ type file struct {
 	size     int64
 	neededBy int      // number of topics whose newest whole record is here
 	topics   []string // those topics, and perhaps others; OldTopics removes what it returns
+
+	synced  fileSize // as the manifest has it; Data exceeds size if the file was truncated
+	missing bool     // only the manifest or an index tells of the data file
+	indexed bool     // the index exists
+	sealed  bool     // it is damaged, so nothing is appended
+}
+
+// paths returns those of the data file and the index, as far as they exist.
+func (f *file) paths() (paths []string) {
+	if !f.missing {
+		paths = append(paths, f.path)
+	}
+	if f.indexed {
+		paths = append(paths, f.indexPath())
+	}
+	return paths
 }
 
 // place is the position of a record.
@@ -70,18 +101,42 @@ func Open(folder string) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	j := &Journal{folder: folder, lock: lock, whole: map[string]place{}}
-	entries, err := os.ReadDir(folder)
+	j, err := list(folder)
 	if err != nil {
 		lock.Close()
 		return nil, err
 	}
-	for _, e := range entries { // sorted by name, and so by number
-		if f, ok := parseName(e.Name()); ok {
-			f.path = filepath.Join(folder, e.Name())
+	j.lock = lock
+	return j, nil
+}
+
+// list returns a journal with the files that a folder has, or should have by its manifest.
+func list(folder string) (j *Journal, err error) {
+	j = &Journal{folder: folder, whole: map[string]place{}}
+	if j.manifest, j.manifestDamaged, err = readManifest(folder); err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(folder)
+	if err != nil {
+		return nil, err
+	}
+	exists, sizes := map[string]bool{}, map[string]fileSize{}
+	for _, e := range entries {
+		exists[e.Name()] = true
+		sizes[strings.TrimPrefix(e.Name(), indexPrefix)] = fileSize{}
+	}
+	if j.manifest != nil {
+		maps.Copy(sizes, j.manifest.Files)
+	}
+	for name, size := range sizes {
+		if f, ok := parseName(name); ok {
+			f.path, f.synced = filepath.Join(folder, name), size
+			f.missing, f.indexed = !exists[name], exists[indexPrefix+name]
 			j.files = append(j.files, f)
 		}
 	}
+	slices.SortFunc(j.files, func(a, b *file) int { return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.path, b.path)) })
+	j.readMarker()
 	return j, nil
 }
 
@@ -115,7 +170,15 @@ func (j *Journal) closeNewest() {
 	}
 }
 
-// Size returns the size of all files in bytes.
+// DiskSize returns the size of the data files and their indexes in bytes.
+func (j *Journal) DiskSize() (size int64) {
+	for _, f := range j.files {
+		size += f.size + f.synced.Index
+	}
+	return size
+}
+
+// Size returns the size of the data files in bytes.
 func (j *Journal) Size() (size int64) {
 	for _, f := range j.files {
 		size += f.size
@@ -130,10 +193,19 @@ const (
 	maxFileSize = 64 << 20
 )
 
-const writeSize = 1 << 20 // bytes in one write
+const maxIdleBuffer = 8 << 20 // bytes kept between writes
 
 // Write appends records, and returns when they are on disk. After an error all of them count as lost: write their topics whole.
 func (j *Journal) Write(records []Record) error {
+	extended := make([]ExtendedRecord, len(records))
+	for i, r := range records {
+		extended[i].Record = r
+	}
+	return j.Append(extended)
+}
+
+// Append is Write for records with extensions.
+func (j *Journal) Append(records []ExtendedRecord) error {
 	if len(records) == 0 {
 		return nil
 	}
@@ -141,41 +213,48 @@ func (j *Journal) Write(records []Record) error {
 		return err
 	}
 	f := j.files[len(j.files)-1]
-	size, places := f.size, make([]place, len(records))
-	j.buf = j.buf[:0]
-	var err error
+	data, places := j.buf[:0], make([]place, len(records))
+	var index []byte
 	for i := range records {
-		places[i] = place{f, size + int64(len(j.buf))}
-		j.buf = appendFrame(j.buf, f.mark, &records[i])
-		if len(j.buf) >= writeSize || i == len(records)-1 {
-			if _, err = j.out.WriteAt(j.buf, size); err != nil {
-				break
-			}
-			size += int64(len(j.buf))
-			j.buf = j.buf[:0]
-		}
+		start := len(data)
+		places[i] = place{f, f.size + int64(start)}
+		data = appendFrame(data, f.mark, &records[i].Record)
+		index = appendIndexEntry(index, f.mark, &records[i], data[start:], places[i].at)
 	}
-	if err == nil {
-		err = j.out.Sync()
-	}
-	if cap(j.buf) > 2*writeSize {
+	if j.buf = data; cap(data) > maxIdleBuffer {
 		j.buf = nil
 	}
-	if err != nil {
+	if err := j.appendSynced(f, data, index); err != nil {
 		j.undoWrite(f)
 		return err
 	}
-	f.size = size
+	f.size += int64(len(data))
+	f.synced = fileSize{Data: f.size, Index: f.synced.Index + int64(len(index))}
 	for i := range records {
-		j.track(&records[i], places[i])
+		j.track(&records[i].Record, places[i])
 	}
-	j.deleteUnneeded()
-	return nil
+	return j.updateManifest()
+}
+
+func (j *Journal) appendSynced(f *file, data, index []byte) error {
+	if err := writeAt(f.indexPath(), index, f.synced.Index, true); err != nil {
+		return err
+	}
+	if !f.indexed { // the index is new, and perhaps the data file
+		if err := syncFolder(j.folder); err != nil {
+			return err
+		}
+		f.indexed = true
+	}
+	if _, err := j.out.WriteAt(data, f.size); err != nil {
+		return err
+	}
+	return j.out.Sync()
 }
 
 // open opens the newest file, or a new one if that is large enough.
 func (j *Journal) open() error {
-	if n := len(j.files); n > 0 && j.files[n-1].size < min(max(j.Size()/8, minFileSize), maxFileSize) {
+	if n := len(j.files); n > 0 && !j.files[n-1].sealed && j.files[n-1].size < min(max(j.Size()/8, minFileSize), maxFileSize) {
 		if j.out != nil {
 			return nil
 		}
@@ -198,11 +277,6 @@ func (j *Journal) open() error {
 	if err != nil {
 		return err
 	}
-	if err := syncFolder(j.folder); err != nil {
-		out.Close()
-		os.Remove(f.path)
-		return err
-	}
 	j.closeNewest()
 	j.out, j.files = out, append(j.files, f)
 	return nil
@@ -210,9 +284,9 @@ func (j *Journal) open() error {
 
 // undoWrite removes what a failed write has left. It closes the file, since nobody knows what is on disk; the next write opens it again.
 func (j *Journal) undoWrite(f *file) {
-	j.out.Truncate(f.size) // if this fails, the rest is damage, which Read skips
+	f.truncate()
 	j.closeNewest()
-	if f.size == 0 && os.Remove(f.path) == nil {
+	if f.size == 0 && f.remove() {
 		j.files = j.files[:len(j.files)-1]
 	}
 }
@@ -251,11 +325,31 @@ func (j *Journal) OldTopics(n int) (topics []string) {
 	return topics
 }
 
-// deleteUnneeded deletes files that no topic needs, oldest first: a record must not outlive the one that replaces it.
-func (j *Journal) deleteUnneeded() {
-	for len(j.files) > 1 && j.files[0].neededBy == 0 && os.Remove(j.files[0].path) == nil {
+// updateManifest writes the manifest, and then deletes the files that no topic needs, oldest
+// first: a record must not outlive the one that replaces it. The manifest may lag behind appends,
+// so it is synced only before a deletion.
+func (j *Journal) updateManifest() error {
+	unneeded := 0
+	for unneeded < len(j.files)-1 && j.files[unneeded].neededBy == 0 {
+		unneeded++
+	}
+	if err := manifestOf(j.files[unneeded:]).write(j.folder, unneeded > 0); err != nil {
+		return err
+	}
+	for ; unneeded > 0 && j.files[0].remove(); unneeded-- {
 		j.files = j.files[1:]
 	}
+	return nil
+}
+
+// remove deletes a file and its index, and reports whether both are gone.
+func (f *file) remove() bool {
+	gone := func(err error) bool { return err == nil || errors.Is(err, os.ErrNotExist) }
+	if !gone(os.Remove(f.indexPath())) {
+		return false
+	}
+	f.indexed, f.synced.Index = false, 0
+	return gone(os.Remove(f.path))
 }
 
 // syncFolder makes the names of new files durable.
