@@ -28,6 +28,7 @@ type Links struct {
 	uncompressed bool
 	compressors  compressorPool
 	traffic      traffic
+	mismatches   mismatches
 
 	dial  func(ctx context.Context, network, address string) (net.Conn, error)
 	clock func() time.Time // nil: time.Now
@@ -309,6 +310,9 @@ func (ls *Links) runLink(ctx context.Context, name string, w wire) error {
 		}
 	}
 	ls.mu.Unlock()
+	if errors.Is(err, agree.ErrMessage) {
+		ls.reportMismatch(name, fmt.Errorf("it sent a message that is not link protocol %d: %w", w.protocol, err))
+	}
 	ls.log.Debug("link ended", "peer", name, "error", err)
 	return err
 }
@@ -359,15 +363,16 @@ func (ls *Links) connect(ctx context.Context, name, address string) error {
 	if !timeout.Stop() {
 		return context.DeadlineExceeded
 	}
+	protocol, mismatch := supportedProtocols.negotiate(protocolsOf(res.Header))
+	if mismatch != nil && (res.StatusCode == http.StatusOK || res.StatusCode == http.StatusHTTPVersionNotSupported) {
+		ls.reportMismatch(name, mismatch)
+		return mismatch
+	}
 	if res.StatusCode != http.StatusOK {
 		return fmt.Errorf("status %d", res.StatusCode)
 	}
 	if got := res.Header.Get(headerRelay); got != name {
 		return fmt.Errorf("the relay at this address is %q, not %q", got, name)
-	}
-	protocol, err := supportedProtocols.negotiate(protocolsOf(res.Header))
-	if err != nil {
-		return err
 	}
 	return ls.runLink(ctx, name, wire{
 		protocol: protocol,
@@ -459,6 +464,8 @@ func (ls *Links) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	protocol, err := supportedProtocols.negotiate(protocolsOf(r.Header))
 	if err != nil {
+		ls.reportMismatch(name, err)
+		supportedProtocols.setHeaders(w.Header())
 		http.Error(w, fmt.Sprintf("%s must be %v", headerProtocol, supportedProtocols), http.StatusHTTPVersionNotSupported)
 		return
 	}

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -32,85 +30,11 @@ type History struct {
 	Flush  time.Duration // a crash loses at most so much; 0: 1 s
 }
 
-// pageVersion is the first byte of each record. If you change the format, still read the old one: see TestOldHistory.
-const pageVersion = 1
-
 const (
 	historyRetry = 2 * time.Second // after a failure
 	historyBytes = 64 << 10        // of events in one step of the protocol
 	historyBatch = 4 << 20         // bytes in one write
 )
-
-// restore reads the history. It leaves out what is damaged. It returns an error if another process uses the folder, or a file cannot
-// be read, for example because it belongs to another user: its events can still be saved.
-func (w *historyWriter) restore() error {
-	n, began := w.node, time.Now()
-	reading := errors.New("reading the history")
-	n.notReady.Store(&reading)
-	topics := map[string]bool{}
-	unknown := 0
-	damaged, err := w.open(func(r history.Record) {
-		m, err := parsePage(r.Text)
-		if err != nil {
-			unknown++
-			return
-		}
-		topics[r.Topic] = true
-		if m.Copy.Ended.Erased() { // the process may have died before it erased the events
-			w.erase = append(w.erase, r.Topic)
-		}
-		n.step(func() {
-			n.relay.Batch(func() {
-				n.runQueued() // this may evict events of other topics
-				n.relay.Restore(n.now, m)
-			})
-		})
-	})
-	if errors.Is(err, history.ErrInUse) || errors.Is(err, history.ErrUnreadable) {
-		return fmt.Errorf("history.dir %s: %w", n.History.Folder, err)
-	}
-	n.step(func() { n.relay.Restored(n.now) })
-	n.notReady.Store(nil)
-	if damaged > 0 || unknown > 0 {
-		n.Log.Warn("part of the history cannot be read", "dir", n.History.Folder, "damaged_bytes", damaged, "unknown_records", unknown)
-	}
-	if err != nil {
-		w.reportFailure(err)
-		return nil
-	}
-	n.Log.Info("read the history", "dir", n.History.Folder, "topics", len(topics), "bytes", w.size.Load(), "took", time.Since(began))
-	return nil
-}
-
-// open opens the journal, and calls take for each record.
-func (w *historyWriter) open(take func(history.Record)) (damaged int64, err error) {
-	j, err := history.Open(w.node.History.Folder)
-	if err != nil {
-		return 0, err
-	}
-	if damaged, err = j.Read(take); err != nil {
-		j.Close()
-		return damaged, err
-	}
-	w.journal = j
-	w.size.Store(j.Size())
-	return damaged, nil
-}
-
-func parsePage(text []byte) (p agree.Page, err error) {
-	if len(text) == 0 || text[0] != pageVersion {
-		return p, errors.New("unknown version of a history record")
-	}
-	m, err := agree.ParseMessage(text[1:], 0)
-	if err != nil {
-		return p, err
-	}
-	p, ok := m.(agree.Page)
-	if !ok {
-		return p, fmt.Errorf("history record with a %T, not a page", m)
-	}
-	return p, nil
-}
 
 // run writes until ctx ends, and once more then.
 func (w *historyWriter) run(ctx context.Context) error {
@@ -133,7 +57,9 @@ func (w *historyWriter) run(ctx context.Context) error {
 			}
 		case <-ctx.Done():
 			<-w.node.ended
-			_, _ = w.update()
+			if _, err := w.update(); err != nil {
+				w.noteUnwritten()
+			}
 			return nil
 		}
 	}
@@ -164,12 +90,27 @@ func (w *historyWriter) updateNow(ctx context.Context) error {
 func (w *historyWriter) update() (next time.Duration, err error) {
 	if err := w.write(); err != nil {
 		w.reportFailure(err)
+		if w.journal != nil {
+			_ = w.journal.MarkIncomplete() // the next failure tries again, and noteUnwritten reports it
+		}
 		return historyRetry, err
 	}
 	if w.failingSince.Swap(0) != 0 {
 		w.node.Log.Info("the history is written again", "dir", w.node.History.Folder)
 	}
 	return w.node.History.Flush / 2, nil
+}
+
+// noteUnwritten leaves the names of the topics that could not be written for the next start.
+func (w *historyWriter) noteUnwritten() {
+	w.node.relayMu.Lock()
+	topics := w.node.relay.UnrecordedTopics()
+	w.node.relayMu.Unlock()
+	noted := w.journal != nil && w.journal.MarkUnwritten(topics) == nil
+	if len(topics) > 0 {
+		w.node.Log.Error("stopped with events that are not on disk", "count", len(topics),
+			"topics", abbreviate(topics, maxLoggedNames), "noted_on_disk", noted)
+	}
 }
 
 // reportFailure logs the first of several failures.
@@ -181,7 +122,7 @@ func (w *historyWriter) reportFailure(err error) {
 
 func (w *historyWriter) write() error {
 	if w.journal == nil {
-		if _, err := w.open(func(history.Record) {}); err != nil {
+		if _, err := w.open(func(agree.Page) {}); err != nil {
 			return err
 		}
 	}
@@ -193,7 +134,7 @@ func (w *historyWriter) write() error {
 		if len(batch) == 0 {
 			break
 		}
-		if err := w.journal.Write(batch); err != nil {
+		if err := w.journal.Append(batch); err != nil {
 			lost := make([]string, len(batch))
 			for i := range batch {
 				lost[i] = batch[i].Topic
@@ -201,17 +142,17 @@ func (w *historyWriter) write() error {
 			w.rewrite(lost)
 			return err
 		}
-		w.size.Store(w.journal.Size())
+		w.size.Store(w.journal.DiskSize())
 	}
 	if err := w.journal.Erase(w.erase); err != nil {
 		return err
 	}
 	w.erase = nil
-	return nil
+	return w.journal.MarkComplete()
 }
 
 // gather returns the next records to write: new ones, and as many bytes of old topics.
-func (w *historyWriter) gather() (batch []history.Record) {
+func (w *historyWriter) gather() (batch []history.ExtendedRecord) {
 	for size := 0; size < historyBatch; {
 		list := w.nextRecords()
 		if len(list) == 0 && w.rewriteBytes > 0 {
@@ -248,8 +189,10 @@ func (w *historyWriter) gather() (batch []history.Record) {
 	return batch
 }
 
-func record(x *agree.Recording) history.Record {
-	r := history.Record{Topic: x.About(), Kind: history.More}
+// record encodes a page. The text is the format's version and the positional fields; the extension
+// is the page's summary and its optional fields.
+func record(x *agree.Recording) history.ExtendedRecord {
+	r := history.ExtendedRecord{Record: history.Record{Topic: x.About(), Kind: history.More}}
 	switch {
 	case x.Gone:
 		r.Kind = history.Gone
@@ -261,7 +204,8 @@ func record(x *agree.Recording) history.Record {
 	for i := range x.Copy.Entries {
 		size += len(x.Copy.Entries[i].Body) + 100
 	}
-	r.Text = agree.AppendMessage(append(make([]byte, 0, size), pageVersion), x.Page)
+	text, optional := agree.AppendSplit(append(make([]byte, 0, size), history.Format), x.Page)
+	r.Text, r.Extension = text, append(agree.AppendSummary(nil, &x.Page), optional...)
 	return r
 }
 

@@ -141,11 +141,11 @@ func TestCutHistory(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		r.stop()
-		files, err := os.ReadDir(folder)
+		files, err := filepath.Glob(filepath.Join(folder, "0*"))
 		if err != nil || len(files) != 1 {
 			t.Fatalf("there are %d files: %v", len(files), err)
 		}
-		name := files[0].Name()
+		name := filepath.Base(files[0])
 		whole, err := os.ReadFile(filepath.Join(folder, name))
 		if err != nil {
 			t.Fatal(err)
@@ -163,7 +163,7 @@ func TestCutHistory(t *testing.T) {
 			r.rings.wait(t, "open", func() bool { return r.rings.opened["t"] })
 			c.commit(r, "t")
 			r.rings.mu.Lock()
-			got := len(r.rings.read["t"]) - 1
+			got := len(slices.DeleteFunc(slices.Clone(r.rings.read["t"]), isGap)) - 1
 			r.rings.mu.Unlock()
 			if got < before || got > before+1 {
 				t.Fatalf("cut after %d of %d bytes there are %d events; after one byte less there were %d", cut, len(whole), got, before)
@@ -226,7 +226,7 @@ func TestUnreadableHistory(t *testing.T) {
 		r := c.add("", alone, withHistory(folder))
 		c.commit(r, "t")
 		r.stop()
-		files, err := filepath.Glob(filepath.Join(folder, "*"))
+		files, err := filepath.Glob(filepath.Join(folder, "0*"))
 		if err != nil || len(files) != 1 {
 			t.Fatalf("there are %q: %v", files, err)
 		}
@@ -298,7 +298,7 @@ func TestQuietHistory(t *testing.T) {
 		if err := r.historyWriter.updateNow(ctx); err != nil {
 			t.Fatal(err)
 		}
-		all, err := filepath.Glob(filepath.Join(folder, "*"))
+		all, err := filepath.Glob(filepath.Join(folder, "0*"))
 		if err != nil {
 			t.Fatal(err)
 		}

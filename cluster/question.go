@@ -39,6 +39,9 @@ func (n *Node) answer(ctx context.Context, path string) (any, error) {
 		}
 		return s, err
 	}
+	if question, ok := strings.CutPrefix(path, syncPath); ok {
+		return n.answerSync(ctx, question), nil
+	}
 	name, argument, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	if answer := n.Answers[name]; answer != nil {
 		return answer(argument), nil

@@ -74,6 +74,7 @@ var messages = [...]message{
 	35: of(func(c *coder, m *Page) { // only on disks; old ones must stay readable
 		c.fields(&m.Topic, &m.Copy)
 		c.time(&m.Changed)
+		c.optionalGroup(tagLoss, m.Loss != Loss{}, func(c *coder) { c.loss(&m.Loss) })
 	}),
 }
 

@@ -63,10 +63,10 @@ func (r *Relay) follow(t *topic) {
 		return
 	}
 	u.parent, u.asked, u.begun, u.live, u.owner, u.direct = to, r.now, false, false, false, direct
-	l := t.target()
+	spans, head := t.copyFrom()
 	r.ticket++
 	u.serial = r.ticket
-	r.send(to, Follow{Topic(t.name), l.spans, l.head(), direct, u.serial})
+	r.send(to, Follow{Topic(t.name), spans, head, direct, u.serial})
 	r.at(t, u.asked.Add(r.cfg.Silence))
 }
 

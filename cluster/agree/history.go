@@ -15,6 +15,7 @@ type Page struct {
 	Topic
 	Copy    Copy
 	Changed int64 // when the log last changed, Unix milliseconds
+	Loss    Loss  // found in an earlier history, and not settled yet
 }
 
 // Recording is a page to write, and what to do with the earlier ones.
@@ -74,6 +75,7 @@ func (r *Relay) Record(topics, bytes int) (list []Recording, rest int) {
 			continue
 		}
 		p := Page{Topic: Topic(name), Changed: max(r.wall(t.quiet).UnixMilli(), l.ended.time().UnixMilli())}
+		p.Loss = t.pendingLoss()
 		erased := l.ended.Erased() && !h.ended.Erased()
 		if h.log == l && h.upTo >= l.base && !erased {
 			p.Copy = Copy{
@@ -112,7 +114,8 @@ func (r *Relay) Rerecord(names []string) {
 func (r *Relay) Restore(now time.Time, p Page) {
 	r.set(now)
 	t, c := r.topic(p.About()), p.Copy
-	if c.Common == 0 || c.Common != t.log.head() { // the page is the whole log, or the one before it is lost and so is all that came earlier
+	r.restoreDamage(t, &p)
+	if c.Common == 0 || c.Common != t.log.head() { // the page is the whole log, or follows a hole that was not bridged
 		t.log = newLog(&r.cfg.Limits)
 	}
 	r.receive(t, c)

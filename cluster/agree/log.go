@@ -170,6 +170,11 @@ func (l *Log) show(upTo uint64) []Entry {
 		if at := ring.AppendAll(batch[:n]); at != rest[n-1].Position {
 			panic(fmt.Sprintf("agree: %v stands at %v in the ring", rest[n-1].Position, at))
 		}
+		for i := range rest[:n] {
+			if rest[i].isLoss() {
+				ring.MarkPartial(rest[i].Seq)
+			}
+		}
 		rest = rest[n:]
 	}
 	if len(l.ids) == 0 {

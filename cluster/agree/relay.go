@@ -61,7 +61,8 @@ type Relay struct {
 	promises    map[string]keptPromise // of topics that were dropped here
 	swept       instant                // when old promises were last dropped
 
-	unrecorded []string // topics with news for the history on the disk
+	unrecorded []string                                // topics with news for the history on the disk
+	gapEvent   func(log string, after Position) []byte // see SetGapEvent
 
 	timers   timers
 	batching bool

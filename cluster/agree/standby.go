@@ -51,8 +51,8 @@ func (r *Relay) becomeStandby(t *topic, from string, m Enlist) {
 	t.standby = standbyState{owner: from, epoch: m.Epoch}
 	t.knownOwner, t.knownEpoch = from, m.Epoch
 	r.announceOwner(t, from, m.Epoch)
-	l := t.target()
-	r.send(from, Enlisted{Topic(t.name), m.Epoch, l.spans, l.head()})
+	spans, head := t.copyFrom()
+	r.send(from, Enlisted{Topic(t.name), m.Epoch, spans, head})
 }
 
 func (r *Relay) onAppend(t *topic, from string, m Append) {

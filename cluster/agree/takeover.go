@@ -148,7 +148,7 @@ func (r *Relay) decideTakeover(t *topic) {
 	for _, name := range slices.Sorted(maps.Keys(c.answers)) {
 		a := c.answers[name]
 		other := claim{epoch: a.Lineage.newest(), spans: a.Lineage, head: a.Head}
-		if other.beats(top) || other.epoch == top.epoch && other.head > top.head {
+		if other.beats(top) || other.epoch == top.epoch && (other.head > top.head || other.head == top.head && t.holed()) {
 			top, c.fetchFrom = other, name
 		}
 	}
@@ -160,7 +160,8 @@ func (r *Relay) decideTakeover(t *topic) {
 		r.becomeOwner(t, c.epoch, "takeover")
 		return
 	}
-	r.send(c.fetchFrom, Pull{Topic(t.name), c.epoch, l.spans, l.head()})
+	spans, head := t.copyFrom()
+	r.send(c.fetchFrom, Pull{Topic(t.name), c.epoch, spans, head})
 	c.until = r.now.Add(r.cfg.Silence)
 	r.at(t, c.until)
 }
@@ -171,6 +172,9 @@ func (r *Relay) onPull(t *topic, from string, m Pull) {
 	}
 	l := t.target()
 	c := l.copyFor(m.Lineage, m.Head, l.head())
+	if t.damage != nil {
+		t.damage.pulled = true
+	}
 	r.send(from, Pulled{Topic(t.name), m.Epoch, c})
 }
 

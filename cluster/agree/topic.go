@@ -33,6 +33,7 @@ type topic struct {
 	over         Ending // this process was told Over
 
 	recorded *recorded // what the history on the disk has of it; nil: nothing
+	damage   *damage   // what that history has lost; nil: nothing
 
 	due     instant // when reconcile must look at it next
 	keys    int     // publishers' keys, as counted in Relay.keys
@@ -100,7 +101,8 @@ func (t *topic) empty() bool { return t.target().head() == 0 && !t.hasEnded() }
 
 // wanted says whether somebody here, or a relay that follows from here, needs the topic's events.
 func (t *topic) wanted() bool {
-	return t.open || t.pinned || t.want.on || len(t.children)+len(t.waiting)+len(t.resumes)+len(t.awaitOwner) > 0
+	return t.open || t.pinned || t.want.on || len(t.children)+len(t.waiting)+len(t.resumes)+len(t.awaitOwner) > 0 ||
+		t.damage != nil && t.log.blank() // only other relays can say what the disk has lost
 }
 
 // Open says that there are subscribers here; with pin, that this relay itself needs the topic.
@@ -151,6 +153,7 @@ func (r *Relay) reconcile(t *topic) {
 		r.reopen(t)
 	}
 	r.offerUnmerged(t)
+	r.settleLoss(t)
 	r.forward(t)
 	r.showStaged(t)
 	r.announce(t)
