@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,25 +21,39 @@ type connection struct {
 	stream jetstream.Stream
 	ctx    context.Context // ends with the caller's, or when the server denies permission
 	cancel context.CancelCauseFunc
+	source *Stream
+
+	consumer   *consumer       // the one that exists at the server; nil = none
+	share      int             // see consumerBudget.share; 0 = the feed's own connection, which never waits
+	deleting   context.Context // ends when the server denies a deletion
+	denyDelete context.CancelFunc
+	hangUp     context.CancelFunc // closes the socket
 }
+
+const deleteSubject = "$JS.API.CONSUMER.DELETE."
 
 const (
 	answerTimeout = 5 * time.Second  // for a server to answer
 	pingInterval  = 10 * time.Second // two pings without an answer end the connection
 )
 
-// connect connects to one of the servers. The connection ends with ctx.
+// connect connects to one of the servers. Requests end with ctx; the socket stays open until close, which
+// deletes the consumer.
 func (s *Stream) connect(ctx context.Context) (*connection, error) {
 	servers, name, err := s.servers()
 	if err != nil {
 		return nil, err
 	}
-	c := &connection{}
+	c := &connection{source: s}
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	c.deleting, c.denyDelete = context.WithCancel(context.Background())
+	var socket context.Context
+	socket, c.hangUp = context.WithCancel(context.Background())
+	defer context.AfterFunc(c.ctx, c.hangUp)()
 	options := []nats.Option{
 		nats.Name("freshet"), nats.NoReconnect(), nats.IgnoreDiscoveredServers(),
 		nats.Timeout(answerTimeout), nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(2),
-		nats.SetCustomDialer(dialer{c.ctx}), nats.ErrorHandler(c.failed),
+		nats.SetCustomDialer(dialer{socket}), nats.ErrorHandler(c.failed),
 	}
 	switch {
 	case s.Credentials != "":
@@ -53,6 +68,7 @@ func (s *Stream) connect(ctx context.Context) (*connection, error) {
 	}
 	if c.conn, err = nats.Connect(strings.Join(servers, ","), options...); err != nil {
 		err = c.reason(err)
+		c.hangUp()
 		c.cancel(nil)
 		return nil, err
 	}
@@ -72,14 +88,40 @@ func (s *Stream) connect(ctx context.Context) (*connection, error) {
 }
 
 func (c *connection) close() {
+	c.deleteConsumer()
+	c.hangUp()
 	c.conn.Close()
 	c.cancel(nil)
+}
+
+// warnOfGaps names the settings of the stream that give viewers gaps.
+func (c *connection) warnOfGaps() {
+	config := c.stream.CachedInfo().Config
+	if config.Retention == jetstream.InterestPolicy {
+		c.warnOnce("stream has interest retention: it keeps no history, and drops messages while the relay is disconnected",
+			"source it into a stream with the retention limits")
+	}
+	filters := func(t jetstream.SubjectTransformConfig) bool { return t.Source != "" && t.Source != ">" }
+	if m := config.Mirror; m != nil && (m.FilterSubject != "" && m.FilterSubject != ">" || slices.ContainsFunc(m.SubjectTransforms, filters)) {
+		c.warnOnce("stream is a filtered mirror: each message that it leaves out causes a gap",
+			"use a stream with sources, which numbers its messages itself")
+	}
+}
+
+func (c *connection) warnOnce(message, advice string) {
+	if _, again := c.source.warned.LoadOrStore(message, true); !again && c.source.Log != nil {
+		c.source.Log.Warn(message, "stream", c.stream.CachedInfo().Config.Name, "advice", advice)
+	}
 }
 
 // failed handles errors that the server reports without being asked. If the server denies permission for a request, it
 // sends no answer to it.
 func (c *connection) failed(_ *nats.Conn, _ *nats.Subscription, err error) {
-	if errors.Is(err, nats.ErrPermissionViolation) {
+	switch {
+	case !errors.Is(err, nats.ErrPermissionViolation):
+	case strings.Contains(err.Error(), deleteSubject):
+		c.denyDelete()
+	default:
 		c.cancel(err)
 	}
 }

@@ -1,6 +1,8 @@
 package nats
 
 import (
+	"context"
+	"crypto/rand"
 	"errors"
 	"time"
 
@@ -9,11 +11,13 @@ import (
 	"freshet/origin/sse"
 )
 
-// A consumer makes the server send records in order, each once. Nothing is acknowledged: the reader keeps the place,
-// and the server soon forgets the consumer.
+// A consumer makes the server send records in order, each once. Nothing is acknowledged: the reader keeps the place.
 type consumer struct {
-	messages jetstream.MessagesContext
-	count    uint64 // messages received; must equal the server's count
+	name       string
+	inactivity time.Duration
+	remote     jetstream.Consumer
+	messages   jetstream.MessagesContext // nil before start
+	count      uint64                    // messages received; must equal the server's count
 }
 
 const (
@@ -27,22 +31,90 @@ const (
 
 var errMissed = errors.New("a record did not arrive")
 
-// consume begins with the record that has the number from. Only records of subject are sent; "" = all.
-func (c *connection) consume(subject string, from uint64) (*consumer, error) {
-	made, err := c.stream.CreateConsumer(c.ctx, jetstream.ConsumerConfig{
-		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from, FilterSubject: subject,
-		AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1, InactiveThreshold: time.Minute,
+// How long the server keeps a consumer that is neither used nor deleted.
+const (
+	liveInactivity  = time.Minute
+	readInactivity  = 10 * time.Second // while a long history is in transit
+	probeInactivity = 2 * time.Second
+
+	expiryJitter  = 1200 * time.Millisecond // the server adds up to a second
+	deleteTimeout = 2 * time.Second
+)
+
+// consumerFrom creates a consumer that begins with the record that has the number from. It has only
+// records of subject; "" = all.
+func (c *connection) consumerFrom(subject string, from uint64, inactivity time.Duration) (*consumer, error) {
+	return c.createConsumer(jetstream.ConsumerConfig{
+		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from, FilterSubject: subject, InactiveThreshold: inactivity,
 	})
-	if err != nil {
-		return nil, err
+}
+
+// createConsumer replaces the connection's consumer, within the stream's limits and the budget.
+func (c *connection) createConsumer(config jetstream.ConsumerConfig) (*consumer, error) {
+	c.deleteConsumer()
+	config.Name = "freshet-" + rand.Text() // known even if the response is lost
+	config.AckPolicy, config.MemoryStorage, config.Replicas = jetstream.AckNonePolicy, true, 1
+	if limit := c.stream.CachedInfo().Config.ConsumerLimits.InactiveThreshold; limit > 0 {
+		config.InactiveThreshold = min(config.InactiveThreshold, limit)
 	}
-	most := max(prefetchBytes, 2*int(c.conn.MaxPayload()))
-	messages, err := made.Messages(jetstream.PullMaxMessagesWithBytesLimit(prefetchRecords, most), jetstream.PullHeartbeat(heartbeat))
-	return &consumer{messages: messages}, err
+	if c.share > 0 {
+		if err := c.source.budget.acquire(c.ctx, c.share); err != nil {
+			return nil, err
+		}
+	}
+	c.consumer = &consumer{name: config.Name, inactivity: config.InactiveThreshold}
+	var err error
+	c.consumer.remote, err = c.stream.CreateConsumer(c.ctx, config)
+	return c.consumer, err
+}
+
+// deleteConsumer deletes the connection's consumer, if it has one, even after the caller has given up.
+// If that fails, the consumer counts against the budget until it expires.
+func (c *connection) deleteConsumer() {
+	old, budget := c.consumer, &c.source.budget
+	if c.consumer = nil; old == nil {
+		return
+	}
+	if old.messages != nil {
+		old.messages.Stop()
+	}
+	deleted := false
+	if budget.mayDelete() {
+		ctx, cancel := context.WithTimeout(c.deleting, deleteTimeout)
+		defer cancel()
+		err := c.stream.DeleteConsumer(ctx, old.name)
+		deleted = err == nil || errors.Is(err, jetstream.ErrConsumerNotFound)
+		if c.deleting.Err() != nil {
+			budget.noteDenied()
+			c.warnOnce("consumers may not be deleted, so history reads are throttled",
+				"allow publishing to "+deleteSubject+c.stream.CachedInfo().Config.Name+".>")
+		}
+	}
+	switch {
+	case c.share == 0:
+	case deleted:
+		budget.release()
+	default:
+		time.AfterFunc(old.inactivity+expiryJitter, budget.release)
+	}
+}
+
+// pending returns how many records the consumer had when it was created.
+func (c *consumer) pending() int { return int(c.remote.CachedInfo().NumPending) }
+
+// start requests records, in batches that the server permits.
+func (c *consumer) start(maxPayload int64) (err error) {
+	records := prefetchRecords
+	if limit := c.remote.CachedInfo().Config.MaxRequestBatch; limit > 0 {
+		records = min(records, limit)
+	}
+	bytes := max(prefetchBytes, 2*int(maxPayload))
+	c.messages, err = c.remote.Messages(jetstream.PullMaxMessagesWithBytesLimit(records, bytes), jetstream.PullHeartbeat(heartbeat))
+	return err
 }
 
 // next waits for the next record. It returns the record's place and event, and how many records come after it. After an
-// error other than nats.ErrTimeout, the consumer cannot be used any more.
+// error other than nats.ErrTimeout, the consumer cannot be used any more. A delete marker has an event without an ID.
 func (c *consumer) next(wait jetstream.NextOpt) (at place, e sse.Event, behind uint64, err error) {
 	message, err := c.messages.Next(wait)
 	if err != nil {
@@ -56,5 +128,8 @@ func (c *consumer) next(wait jetstream.NextOpt) (at place, e sse.Event, behind u
 		return at, e, 0, errMissed
 	}
 	at = place{data.Sequence.Stream, data.Timestamp.UnixNano()}
-	return at, event(message.Subject(), message.Headers(), message.Data(), at), data.NumPending, nil
+	if !isDeleteMarker(message.Headers(), message.Data()) {
+		e = event(message.Subject(), message.Headers(), message.Data(), at)
+	}
+	return at, e, data.NumPending, nil
 }

@@ -30,6 +30,7 @@ func (s *Stream) Read(ctx context.Context, topic string, r origin.Range) (past o
 		return past, err
 	}
 	defer c.close()
+	c.share = s.budget.share(c.stream.CachedInfo())
 	first, last, whole, err := c.limits(r)
 	if past.Whole = true; err == nil && first <= last { // else there are no records
 		past, err = c.read(subject, first, last, r)
@@ -65,12 +66,19 @@ func (c *connection) limits(r origin.Range) (first, last uint64, whole bool, err
 	return first, last, !hole && state.NumDeleted == 0, nil
 }
 
-// read reads the records of the subject from first to last, as many as fit.
-func (c *connection) read(subject string, first, last uint64, r origin.Range) (past origin.Past, err error) {
-	rest, err := c.count(subject, last+1)
-	if err != nil {
-		return past, err
+// fewRecords arrive well within probeInactivity.
+const fewRecords = 100
+
+// seek returns a consumer that begins with the newest records of the subject from first to last, at most
+// limit of them, or nil if there is none. whole says that these are all.
+func (c *connection) seek(subject string, first, last uint64, limit int) (records *consumer, whole bool, err error) {
+	if records, err = c.consumerFrom(subject, first, probeInactivity); err != nil || records.pending() == 0 {
+		return nil, true, err
 	}
+	if records.pending() <= min(limit, fewRecords) {
+		return records, true, nil // most topics need only this one consumer
+	}
+	rest, err := c.count(subject, last+1)
 	behind := func(number uint64) (n int) { // how many records there are from number to last
 		if err == nil {
 			n, err = c.count(subject, number)
@@ -78,19 +86,26 @@ func (c *connection) read(subject string, first, last uint64, r origin.Range) (p
 		return n - rest
 	}
 	n := behind(first)
-	past.Whole = n <= r.Events
-	if !past.Whole {
-		first += uint64(sort.Search(int(last-first)+1, func(i int) bool { return behind(first+uint64(i)) <= r.Events }))
+	if whole = n <= limit; !whole {
+		first += uint64(sort.Search(int(last-first)+1, func(i int) bool { return behind(first+uint64(i)) <= limit }))
 		n = behind(first)
 	}
 	if err != nil || n <= 0 {
+		return nil, whole, err
+	}
+	records, err = c.consumerFrom(subject, first, readInactivity)
+	return records, whole, err
+}
+
+// read reads the records of the subject from first to last, as many as fit.
+func (c *connection) read(subject string, first, last uint64, r origin.Range) (past origin.Past, err error) {
+	var records *consumer
+	if records, past.Whole, err = c.seek(subject, first, last, r.Events); err != nil || records == nil {
 		return past, err
 	}
-	records, err := c.consume(subject, first)
-	if err != nil {
+	if err := records.start(c.conn.MaxPayload()); err != nil {
 		return past, err
 	}
-	defer records.messages.Stop()
 	for size, more := 0, true; more; {
 		at, e, left, err := records.next(jetstream.NextContext(c.ctx))
 		if err != nil {
@@ -99,7 +114,9 @@ func (c *connection) read(subject string, first, last uint64, r origin.Range) (p
 		if at.sequence > last {
 			break
 		}
-		past.Events = append(past.Events, e)
+		if e.ID != "" {
+			past.Events = append(past.Events, e)
+		}
 		size += len(e.Data)
 		for size > r.Bytes {
 			size -= len(past.Events[0].Data)
@@ -113,12 +130,9 @@ func (c *connection) read(subject string, first, last uint64, r origin.Range) (p
 
 // count returns how many records the subject has from a number on.
 func (c *connection) count(subject string, from uint64) (int, error) {
-	counting, err := c.stream.CreateConsumer(c.ctx, jetstream.ConsumerConfig{
-		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from, FilterSubject: subject,
-		AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1, InactiveThreshold: time.Second,
-	})
+	counting, err := c.consumerFrom(subject, from, probeInactivity)
 	if err != nil {
 		return 0, err
 	}
-	return int(counting.CachedInfo().NumPending), nil
+	return counting.pending(), nil
 }

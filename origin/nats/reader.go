@@ -30,16 +30,22 @@ func (s *Stream) Open(ctx context.Context, after string) (origin.Reader, error) 
 	if err != nil {
 		return nil, err
 	}
+	c.warnOfGaps()
 	r := &reader{connection: c}
 	r.place, r.next, r.hole, err = c.behind(after)
 	if err == nil {
-		r.consumer, err = c.consume("", r.next)
+		r.consumer, err = c.consumerFrom("", r.next, liveInactivity)
+	}
+	if err == nil {
+		err = r.consumer.start(c.conn.MaxPayload())
 	}
 	if err != nil {
 		err = c.reason(err)
 		c.close()
 		return nil, err
 	}
+	// The connection ends with ctx, after Close has had time to delete the consumer.
+	context.AfterFunc(c.ctx, func() { time.AfterFunc(deleteTimeout, c.hangUp) })
 	return r, nil
 }
 
@@ -50,18 +56,19 @@ const (
 	batchPause   = 10 * time.Millisecond
 )
 
-// Next returns the next events, with a gap where a number is missing.
+// Next returns the next events, with a gap where a number is missing. It returns none if only delete
+// markers have moved the place.
 func (r *reader) Next(ctx context.Context) (events []sse.Event, err error) {
 	if r.hole {
 		r.hole = false
 		return []sse.Event{{Type: sse.TypeGap}}, nil
 	}
-	wait := jetstream.NextContext(ctx)
-	for size, behind := 0, uint64(1); behind > 0 && len(events) < batchRecords && size < batchBytes && r.err == nil; {
+	wait, records := jetstream.NextContext(ctx), 0
+	for size, behind := 0, uint64(1); behind > 0 && records < batchRecords && size < batchBytes && r.err == nil; {
 		var at place
 		var e sse.Event
 		if at, e, behind, err = r.consumer.next(wait); err != nil {
-			if len(events) == 0 || !errors.Is(err, nats.ErrTimeout) {
+			if records == 0 || !errors.Is(err, nats.ErrTimeout) {
 				r.err = r.connection.reason(err)
 			}
 			break
@@ -69,7 +76,9 @@ func (r *reader) Next(ctx context.Context) (events []sse.Event, err error) {
 		if at.sequence != r.next {
 			events = append(events, sse.Event{Type: sse.TypeGap})
 		}
-		events = append(events, e)
+		if records++; e.ID != "" {
+			events = append(events, e)
+		}
 		size += len(e.Data)
 		r.place, r.next = at, at.sequence+1
 		wait = jetstream.NextMaxWait(batchPause)
@@ -84,10 +93,7 @@ func (r *reader) Next(ctx context.Context) (events []sse.Event, err error) {
 func (r *reader) Place() string { return r.place.String() }
 
 // Close ends the consumer and the connection.
-func (r *reader) Close() {
-	r.consumer.messages.Stop()
-	r.connection.close()
-}
+func (r *reader) Close() { r.connection.close() }
 
 // behind parses the place after, and returns the number of the record that follows it. hole says that the stream has
 // lost records between the two. If after is empty or not a place, it returns the end of the stream.
@@ -113,13 +119,13 @@ func (c *connection) behind(after string) (at place, next uint64, hole bool, err
 		return at, next, next != at.sequence+1, nil
 	}
 	younger := at.time().Add(1)
-	made, err := c.stream.CreateConsumer(c.ctx, jetstream.ConsumerConfig{
-		DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: &younger, AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1,
+	made, err := c.createConsumer(jetstream.ConsumerConfig{
+		DeliverPolicy: jetstream.DeliverByStartTimePolicy, OptStartTime: &younger, InactiveThreshold: probeInactivity,
 	})
 	if err != nil {
 		return at, 0, false, err
 	}
-	return at, made.CachedInfo().Delivered.Stream + 1, true, nil
+	return at, made.remote.CachedInfo().Delivered.Stream + 1, true, nil
 }
 
 // has reports whether the stream has, or had, the record of that place.

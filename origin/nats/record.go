@@ -31,6 +31,13 @@ func event(subject string, header nats.Header, data []byte, at place) sse.Event 
 	return e
 }
 
+// isDeleteMarker reports whether a record only says that its subject has no messages any more. The
+// server writes such markers when messages expire, and key-value clients when a key is deleted.
+func isDeleteMarker(header nats.Header, data []byte) bool {
+	operation := header.Get("KV-Operation")
+	return len(data) == 0 && (header.Get("Nats-Marker-Reason") != "" || operation == "DEL" || operation == "PURGE")
+}
+
 // A slash in a subject would give two subjects the same topic. So it becomes a character that no topic has.
 var topicOf = strings.NewReplacer(".", "/", "/", "%").Replace
 

@@ -20,6 +20,7 @@ const testTimeout = time.Minute
 // A server is a real NATS server with a stream named S, which takes the subjects below s.
 type server struct {
 	t       testing.TB
+	program string
 	address string
 	data    string
 	args    []string
@@ -41,12 +42,17 @@ func startServer(t testing.TB, args ...string) *server {
 // newServer is a server that is yet to be started.
 func newServer(t testing.TB, args ...string) *server {
 	t.Helper()
-	if _, err := exec.LookPath("nats-server"); err != nil {
-		t.Skip("nats-server is not installed; make tools does that")
+	return newProgram(t, "nats-server", args...)
+}
+
+func newProgram(t testing.TB, program string, args ...string) *server {
+	t.Helper()
+	if _, err := exec.LookPath(program); err != nil {
+		t.Skip(program + " is not installed; make tools does that")
 	}
 	// Nobody else uses this loopback address, so its port is free, also after a restart.
 	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
-	s := &server{t: t, address: host + ":24222", data: t.TempDir()}
+	s := &server{t: t, program: program, address: host + ":24222", data: t.TempDir()}
 	s.args = append([]string{"-a", host, "-p", "24222", "-js", "-sd", s.data, "-l", filepath.Join(t.TempDir(), "log")}, args...)
 	return s
 }
@@ -60,7 +66,7 @@ func (s *server) start() {
 // run starts the process.
 func (s *server) run() {
 	s.t.Helper()
-	s.cmd = exec.Command("nats-server", s.args...)
+	s.cmd = exec.Command(s.program, s.args...)
 	if err := s.cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}

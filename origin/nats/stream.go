@@ -4,9 +4,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 )
 
 // A Stream is a stream of JetStream as the origin of a feed. Set the fields, then use its Open for an origin.Source. Do
@@ -26,6 +28,12 @@ type Stream struct {
 	// TLS is for servers with a private certificate authority, or which ask for a client certificate. If it is set, the
 	// connection must be encrypted. nil = the system's authorities.
 	TLS *tls.Config
+
+	// Log gets warnings about the stream's settings and permissions, each once; nil = none.
+	Log *slog.Logger
+
+	budget consumerBudget
+	warned sync.Map // by message
 }
 
 // Check returns an error that names the invalid setting.
