@@ -61,6 +61,7 @@ type Members struct {
 	wake     chan struct{} // capacity 1: alive has changed
 
 	conflictAddress string // of another relay with this name; empty: none is known
+	addressShared   bool   // a list of members had a second name at the conflicting address
 	staleAddress    bool   // somebody has a wrong address of this relay, see peersToCorrect
 }
 

@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"net"
+	"net/netip"
+
 	"github.com/hashicorp/memberlist"
 )
 
@@ -26,7 +29,7 @@ func (m *Members) hasNameConflict() bool {
 }
 
 // confirmNameConflict contacts the other relay with this name. If it lives, memberlist reports the conflict again. If it was this relay's
-// process from before a restart, nobody answers.
+// process from before a restart, nobody answers, or a relay of another name that has the address now.
 func (m *Members) confirmNameConflict() (address string, found bool) {
 	m.mu.Lock()
 	address, m.conflictAddress = m.conflictAddress, ""
@@ -35,9 +38,28 @@ func (m *Members) confirmNameConflict() (address string, found bool) {
 		return "", false
 	}
 	_, err := m.list.Join([]string{address})
-	if err == nil && m.hasNameConflict() {
+	if err == nil && m.hasNameConflict() && m.namesakeListensAt(address) {
 		return address, true
 	}
 	m.notify() // watchMembers waits for this
 	return "", false
+}
+
+// namesakeListensAt reports whether the relay that has just sent its list from address has this relay's
+// name. A list includes its sender, so that is in doubt only if it has two names at the address. Then a
+// ping decides: a relay ignores pings for another name.
+func (m *Members) namesakeListensAt(address string) bool {
+	m.mu.Lock()
+	shared := m.addressShared
+	m.mu.Unlock()
+	at, err := netip.ParseAddrPort(address)
+	if !shared || err != nil {
+		return true
+	}
+	for range 3 { // datagrams get lost
+		if _, err := m.list.Ping(m.Name, net.UDPAddrFromAddrPort(at)); err == nil {
+			return true
+		}
+	}
+	return false
 }

@@ -52,3 +52,20 @@ func testRestartIsNoNameConflict(t *testing.T, c *testCluster) {
 		r.waitMembers(t, 3)
 	}
 }
+
+// Pods that restart together may get each other's addresses.
+func TestSwappedAddressesAreNoNameConflict(t *testing.T) {
+	onNetwork(t, 3, func(t *testing.T, c *testCluster) {
+		c.net.Kill("r2")
+		c.net.Kill("r3")
+		for _, r := range c.relays[1:] {
+			go r.stop() // waiting would give r1 time to notice
+		}
+		c.relays = c.relays[:1]
+		c.add("r2", func(n *Node) { n.Network = c.net.Host("r3") })
+		c.add("r3", func(n *Node) { n.Network = c.net.Host("r2") })
+		for _, r := range c.relays {
+			r.waitMembers(t, 3)
+		}
+	})
+}

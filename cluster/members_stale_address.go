@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"math/rand/v2"
+	"slices"
 
 	"github.com/hashicorp/memberlist"
 )
@@ -22,6 +23,7 @@ func (x *membersMerge) NotifyMerge(list []*memberlist.Node) error {
 	for _, n := range list {
 		if started && n.Name == m.Name && n.Address() != self.Gossip {
 			m.staleAddress = true
+			m.addressShared = m.addressShared || slices.ContainsFunc(list, func(o *memberlist.Node) bool { return o.Name != n.Name && o.Address() == n.Address() })
 		}
 	}
 	return nil
