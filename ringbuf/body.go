@@ -56,6 +56,9 @@ func IsControl(body []byte) bool { return hasPrefix(body, "event: freshet.") }
 // of this event and all that follow, with or without a key, and is no longer partial.
 func MarkSnapshot(body []byte) []byte { return withMark(body, snapshotLine) }
 
+// IsSnapshot reports whether body is a result of MarkSnapshot.
+func IsSnapshot(body []byte) bool { return headerOf(body).snapshot }
+
 // MarkComplete returns a copy of body that is the last of n consecutive events which restate all
 // keys of the topic. A state that holds all of them is no longer partial.
 func MarkComplete(body []byte, n int) []byte {

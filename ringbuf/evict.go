@@ -96,6 +96,14 @@ func (r *Ring) Tidy() {
 	r.tidy()
 }
 
+// Compact frees the unused parts of the first and the last segment, which Tidy leaves unless they
+// are most of the ring's memory.
+func (r *Ring) Compact() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.compact()
+}
+
 func (r *Ring) tidy() {
 	r.compactSparse()
 	if p := r.deflated.Load(); p != nil {

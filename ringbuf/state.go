@@ -34,6 +34,7 @@ type state struct {
 
 	values     tally
 	tombstones tally
+	cause      Cause  // of the last loss to the limits
 	snapshot   bool   // the first value is a snapshot
 	unkeyed    uint64 // the newest evicted event that has no key and is not a value
 }
@@ -113,6 +114,7 @@ func (s *state) add(h *header, seq uint64, size int, current bool) {
 	next := slot{seq: seq, size: uint32(size), remove: h.remove}
 	if h.control {
 		if next.record, current = &s.control, false; s.snapshot {
+			s.cause = LostElsewhere
 			raise(&s.lostBefore, seq+1) // the origin has skipped events that follow the snapshot
 		}
 	} else if len(h.key) > 0 {
@@ -210,6 +212,9 @@ func (s *state) limit(l *Limits) {
 		}
 		if v.count <= most && (l.Bytes <= 0 || v.bytes <= l.Bytes/stateShare || v.count <= 1) {
 			break
+		}
+		if s.cause = LostToBytes; v.count > most {
+			s.cause = LostToKeys
 		}
 	}
 	for t := &s.tombstones; t.copies > max(l.Keys, 0) || l.Bytes > 0 && t.copied > l.Bytes/tombstoneShare; {

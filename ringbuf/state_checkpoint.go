@@ -29,7 +29,11 @@ type Horizon struct {
 
 // Checkpoint returns the state up to upTo, which must not be before Oldest. It holds back the
 // writer while it runs.
-func (r *Ring) Checkpoint(upTo Cursor) Checkpoint {
+func (r *Ring) Checkpoint(upTo Cursor) Checkpoint { return r.CheckpointAfter(Cursor{}, upTo) }
+
+// CheckpointAfter is Checkpoint for a caller that has read the events up to after with Changes.
+// upTo may have been evicted since then.
+func (r *Ring) CheckpointAfter(after, upTo Cursor) Checkpoint {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s, v, end := r.state.Load(), r.view.Load(), upTo.after
@@ -38,13 +42,14 @@ func (r *Ring) Checkpoint(upTo Cursor) Checkpoint {
 		return Checkpoint{Horizon: Horizon{Keyed: floor, Unkeyed: end, Control: floor}}
 	}
 	c := Checkpoint{
-		Events:  make([]Event, 0, s.values.copies+s.tombstones.copies),
 		Horizon: Horizon{s.floor, s.unkeyed, s.control.newestUpTo(end), s.lostBefore.Load(), s.restated.Load(), s.snapshot},
 	}
 	if end >= r.oldest.Load() {
 		c.Horizon.Unkeyed = end
 	}
-	for i := range s.order {
+	first := s.after(after.after)
+	c.Events = make([]Event, 0, max(0, s.inRing-s.unused-first))
+	for i := first; i < len(s.order); i++ {
 		e := &s.order[i]
 		if k := e.record; e.role != superseded && e.seq <= end {
 			c.Events = append(c.Events, e.event(v))

@@ -173,16 +173,6 @@ func (r *Ring) Newest(key string) (Event, bool) {
 // HasKeys reports whether the log has or had a state, as far as the ring knows.
 func (r *Ring) HasKeys() bool { return r.hasKeys.Load() }
 
-// Keys returns how many values the state has.
-func (r *Ring) Keys() int {
-	s := r.readState(nil)
-	if s == nil {
-		return 0
-	}
-	defer s.mu.RUnlock()
-	return s.values.count
-}
-
 // MissedUnkeyed reports whether an event after c may be evicted that Changes cannot make up for:
 // one without a key, or a control event.
 func (r *Ring) MissedUnkeyed(c Cursor) bool {

@@ -28,6 +28,7 @@ var messages = [...]message{
 	1: of(func(c *coder, m *Follow) { c.fields(&m.Topic, &m.Lineage, &m.Head, &m.Direct, &m.Serial) }),
 	2: of(func(c *coder, m *Begin) {
 		c.fields(&m.Topic, &m.Copy, &m.Owner, &m.Epoch, &m.Goal, &m.Tail, &m.Serial)
+		c.optional(tagInParts, &m.InParts)
 	}),
 	3: of(func(c *coder, m *Entries) { c.fields(&m.Topic, &m.Entries, &m.Notes, &m.Visible, &m.Ended) }),
 	4: of(func(c *coder, m *Unfollow) { c.fields(&m.Topic) }),
@@ -75,7 +76,11 @@ var messages = [...]message{
 		c.fields(&m.Topic, &m.Copy)
 		c.time(&m.Changed)
 		c.optionalGroup(tagLoss, m.Loss != Loss{}, func(c *coder) { c.loss(&m.Loss) })
+		c.evicted(&m.Evicted)
 	}),
+	40: of(func(c *coder, m *Watched) { c.fields(&m.Topic, &m.Epoch, &m.On) }),
+	41: of(func(c *coder, m *NextState) { c.fields(&m.Topic, &m.Serial, &m.After, &m.UpTo) }),
+	42: of((*coder).statePart),
 }
 
 // message is one kind of message. Its function code writes m, or reads and returns one if c reads.

@@ -88,6 +88,7 @@ func (c *coder) field(pointer any) {
 
 	case *Copy:
 		c.fields(&v.Common, &v.Base, &v.Lineage, &v.Records, &v.Marks, &v.Notes, &v.Entries, &v.Ended, &v.Anew, &v.State)
+		c.stateDetail(&v.Detail)
 	case *Route:
 		c.fields(&v.Found, &v.After, &v.Skip, &v.Lost, &v.Missing, &v.Vanished)
 	case *Position:
@@ -110,6 +111,7 @@ func (c *coder) note(n *Note) {
 	c.branch(&n.Branch)
 	c.text(&n.OriginID)
 	c.position(&n.Vanished)
+	c.optional(tagLostBefore, &n.LostBefore)
 }
 
 func (c *coder) record(r *Record) {

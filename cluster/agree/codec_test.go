@@ -19,6 +19,9 @@ func filled(v reflect.Value, n *uint64) {
 				filled(v.Field(i), n)
 			}
 		}
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		filled(v.Elem(), n)
 	case reflect.Array:
 		for i := range v.Len() {
 			filled(v.Index(i), n)

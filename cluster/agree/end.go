@@ -1,6 +1,7 @@
 package agree
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -41,11 +42,11 @@ func (t *topic) ended() Ending {
 func (t *topic) hasEnded() bool { return t.ended() != 0 }
 
 // knownFor returns how long the end of a topic is remembered.
-func (r *Relay) knownFor(e Ending) time.Duration {
+func (r *Relay) knownFor(t *topic, e Ending) time.Duration {
 	if e.Erased() {
 		return r.cfg.Forget
 	}
-	return r.cfg.Ended
+	return cmp.Or(t.rule.Ended, r.cfg.Ended)
 }
 
 // setEnded notes when the log ended, and throws its events away if it was erased.
@@ -66,7 +67,7 @@ func (r *Relay) setEnded(t *topic, at Ending) {
 func (r *Relay) hearEnd(t *topic, at Ending) {
 	l := t.target()
 	here := l.ended
-	if here != 0 && r.clock.Sub(here.time()) >= r.knownFor(here) {
+	if here != 0 && r.clock.Sub(here.time()) >= r.knownFor(t, here) {
 		here = 0
 	}
 	switch {

@@ -14,7 +14,8 @@ type upstream struct {
 	logOwner     string  // of the log that is copied, as the parent says
 	leaving      instant // when this relay asked whether it may drop the log; zero: it has not
 	retry        instant
-	guess        string // the owner, according to the last redirect
+	guess        string      // the owner, according to the last redirect
+	fetch        *stateFetch // nil: no state is on its way
 }
 
 // fed says that the parent sends what it shows. That ends when this relay asks whether it may drop the log.
@@ -65,7 +66,7 @@ func (r *Relay) follow(t *topic) {
 	u.parent, u.asked, u.begun, u.live, u.owner, u.direct = to, r.now, false, false, false, direct
 	spans, head := t.copyFrom()
 	r.ticket++
-	u.serial = r.ticket
+	u.serial, u.fetch = r.ticket, nil
 	r.send(to, Follow{Topic(t.name), spans, head, direct, u.serial})
 	r.at(t, u.asked.Add(r.cfg.Silence))
 }
@@ -136,6 +137,11 @@ func (r *Relay) onBegin(t *topic, from string, m Begin) {
 	if t.role != follower || u.parent != from || u.begun || u.serial != m.Serial {
 		return
 	}
+	if m.InParts {
+		u.fetch = &stateFetch{begin: m}
+		r.askState(t, 0)
+		return
+	}
 	if m.Owner == from { // it says itself that it is the owner: that counts more than what others said
 		t.unlearnOwner(t.knownOwner)
 	}
@@ -149,6 +155,10 @@ func (r *Relay) onBegin(t *topic, from string, m Begin) {
 }
 
 func (r *Relay) onEntries(t *topic, from string, m Entries) {
+	if t.up.fetch != nil && t.up.parent == from {
+		t.queueEntries(m)
+		return
+	}
 	if t.role != follower || t.up.parent != from || !t.up.begun {
 		return
 	}

@@ -75,7 +75,7 @@ func (r *Relay) forgetOwned(t *topic) {
 		t.idle = r.now
 		return
 	}
-	last, keep := t.idle, r.cfg.Forget
+	last, keep := t.idle, r.idleFor(t)
 	switch {
 	case t.empty():
 		last, keep = t.toldOwnerAt, 2*r.cfg.Silence
@@ -83,7 +83,7 @@ func (r *Relay) forgetOwned(t *topic) {
 		last = t.quiet
 	}
 	if t.hasEnded() {
-		last, keep = r.when(t.ended().time()), r.knownFor(t.ended())
+		last, keep = r.when(t.ended().time()), r.knownFor(t, t.ended())
 	}
 	if left := last.Add(keep).Sub(r.now); left > 0 {
 		r.in(t, left)
@@ -120,6 +120,7 @@ func (r *Relay) drop(t *topic) {
 		r.decide(Forget{t.name})
 	}
 	delete(r.topics, t.name)
+	r.closeAccount(t)
 	if t.recorded != nil && !t.recorded.listed {
 		r.unrecorded = append(r.unrecorded, t.name)
 	}
@@ -171,4 +172,6 @@ func (r *Relay) Trim(now time.Time, name string, upTo uint64) {
 	t.log.evict(upTo)
 	t.log.forget(now, r.cfg.KeyAge)
 	r.decide(Trimmed{t.name})
+	t.mark(r)
+	r.flush()
 }

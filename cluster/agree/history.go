@@ -14,8 +14,9 @@ import (
 type Page struct {
 	Topic
 	Copy    Copy
-	Changed int64 // when the log last changed, Unix milliseconds
-	Loss    Loss  // found in an earlier history, and not settled yet
+	Changed int64    // when the log last changed, Unix milliseconds
+	Loss    Loss     // found in an earlier history, and not settled yet
+	Evicted Eviction // zero: no more than the earlier pages say
 }
 
 // Recording is a page to write, and what to do with the earlier ones.
@@ -27,17 +28,18 @@ type Recording struct {
 
 // recorded is what the history has of a topic.
 type recorded struct {
-	log    *Log // nil: nothing
-	epoch  uint64
-	upTo   uint64
-	noted  int
-	ended  Ending
-	listed bool // the topic is in Relay.unrecorded
+	log     *Log // nil: nothing
+	epoch   uint64
+	upTo    uint64
+	noted   int
+	ended   Ending
+	evicted Eviction
+	listed  bool // the topic is in Relay.unrecorded
 }
 
 // recorded returns what the history has of this log when it lacks nothing.
 func (l *Log) recorded() recorded {
-	return recorded{log: l, epoch: l.spans.upTo(l.visible).newest(), upTo: l.visible, noted: l.noted(), ended: l.ended}
+	return recorded{log: l, epoch: l.spans.upTo(l.visible).newest(), upTo: l.visible, noted: l.noted(), ended: l.ended, evicted: l.evicted()}
 }
 
 // record notes the topic if the history lacks something of it.
@@ -82,6 +84,9 @@ func (r *Relay) Record(topics, bytes int) (list []Recording, rest int) {
 				Common: h.upTo, Base: h.upTo, Lineage: l.spans.upTo(l.visible), Notes: l.notesAfter(h.noted),
 				Entries: l.after(h.upTo, l.visible), Ended: l.ended,
 			}
+			if h.evicted != l.evicted() {
+				p.Evicted = l.evicted()
+			}
 		} else { // the topic is new, its log was replaced, or events were evicted before they were recorded
 			p.Copy = l.copyFor(nil, 0, l.visible)
 		}
@@ -116,10 +121,12 @@ func (r *Relay) Restore(now time.Time, p Page) {
 	t, c := r.topic(p.About()), p.Copy
 	r.restoreDamage(t, &p)
 	if c.Common == 0 || c.Common != t.log.head() { // the page is the whole log, or follows a hole that was not bridged
-		t.log = newLog(&r.cfg.Limits)
+		t.log = newLog(&t.rule.Limits)
 	}
 	r.receive(t, c)
 	r.reveal(t, t.log.head())
+	t.log.repeat(p.Evicted)
+	r.memory.restoring = true
 	for _, s := range t.log.spans {
 		r.sawEpoch(s.Epoch)
 	}
@@ -133,10 +140,11 @@ func (r *Relay) Restore(now time.Time, p Page) {
 // that somebody needs, such as those of feeds, are never dropped.
 func (r *Relay) Restored(now time.Time) {
 	r.set(now)
+	r.memory.restoring = false
 	for _, t := range r.sorted() {
-		l, keep := t.log, r.cfg.Forget
+		l, keep := t.log, r.idleFor(t)
 		if l.ended != 0 {
-			keep = r.knownFor(l.ended)
+			keep = r.knownFor(t, l.ended)
 		}
 		if !t.busy() && r.now.Sub(t.quiet) >= keep {
 			r.drop(t)

@@ -16,7 +16,7 @@ type Limits = ringbuf.Limits
 //
 //	ring [base+1 ... visible]  tail [visible+1 ... head]
 type Log struct {
-	limits        *Limits       // of every log of the relay
+	limits        *Limits       // of the topic's rule
 	ring          *ringbuf.Ring // nil: nothing has become visible in this log
 	base, visible uint64
 	tail          []Entry
@@ -32,11 +32,11 @@ type Log struct {
 	highest uint32   // the record in past that raiseHighest changed last
 	keys    int      // publishers' keys in past
 
-	rare  *rarities
-	marks map[string]FeedMark // the newest pull of each feed that has brought an entry
+	rare   *rarities
+	losses *losses
+	marks  map[string]FeedMark // the newest pull of each feed that has brought an entry
 
-	notes    []Note // what was learned after the entries it is about, for relays that copy this log
-	noteBase int    // how many older notes were dropped
+	notes *noteList // nil: there never were any
 }
 
 func newLog(limits *Limits) *Log { return &Log{limits: limits} }
@@ -201,15 +201,11 @@ func (l *Log) newRing() *ringbuf.Ring {
 			branches = append(branches, ringbuf.Branch{Epoch: s.Epoch, First: s.First})
 		}
 	}
-	return ringbuf.New(*l.limits, l.position(l.visible), branches...)
-}
-
-// evict drops the visible entries up to a sequence. With ringbuf.Everything it also drops the state.
-func (l *Log) evict(upTo uint64) {
-	if l.ring != nil && upTo > l.base {
-		l.ring.EvictTo(upTo)
-		l.base = l.ring.Oldest().Seq()
+	ring := ringbuf.New(*l.limits, l.position(l.visible), branches...)
+	if before := l.lostBefore(); before > 0 {
+		ring.MarkPartial(before - 1)
 	}
+	return ring
 }
 
 // full says that entries will be evicted when the log becomes visible up to a sequence.
@@ -242,7 +238,7 @@ func (l *Log) cut(seq uint64) []Entry {
 	l.runs, l.items = l.runs.cut(seq), l.items.cut(seq)
 	l.rare.cut(seq)
 	l.spans = l.spans.upTo(seq)
-	l.noteBase, l.notes = l.noted(), nil // some may be about those entries: peers that miss notes get all that are right now
+	l.notes = &noteList{dropped: l.noted()} // some may be about those entries: peers that miss notes get all that are right now
 	return gone
 }
 

@@ -13,6 +13,8 @@ type Note struct {
 	Branch   Branch   // if Branch.Epoch is not zero
 	OriginID string   // if it is not empty: of the event at Alias.Seq
 	Vanished Position // see Log.noteVanished
+
+	LostBefore uint64 // if not zero: values before this sequence may be missing from the state
 }
 
 // alias notes that the entry at seq also stood elsewhere. It says whether that is new.
@@ -57,21 +59,39 @@ func (l *Log) noteVanished(from ...Position) {
 	}
 }
 
+// noteList is what a log learned after the entries it is about, for relays that copy the log.
+type noteList struct {
+	recent  []Note
+	dropped int // how many came before
+}
+
 func (l *Log) note(n Note) {
 	const keep = 1024 // a peer that has missed more gets all notes that are right now
-	if l.notes = append(l.notes, n); len(l.notes) > 2*keep {
-		l.noteBase += len(l.notes) - keep
-		l.notes = slices.Clone(l.notes[len(l.notes)-keep:])
+	if l.notes == nil {
+		l.notes = &noteList{}
+	}
+	list := l.notes
+	if list.recent = append(list.recent, n); len(list.recent) > 2*keep {
+		list.dropped += len(list.recent) - keep
+		list.recent = slices.Clone(list.recent[len(list.recent)-keep:])
 	}
 }
 
 // noted returns how many notes there were so far. notesAfter returns the later ones, or all that are right now if some of those were
 // dropped.
-func (l *Log) noted() int { return l.noteBase + len(l.notes) }
+func (l *Log) noted() int {
+	if l.notes == nil {
+		return 0
+	}
+	return l.notes.dropped + len(l.notes.recent)
+}
 
 func (l *Log) notesAfter(n int) []Note {
-	if n >= l.noteBase {
-		return slices.Clone(l.notes[min(n-l.noteBase, len(l.notes)):])
+	if n >= l.noted() {
+		return nil
+	}
+	if n >= l.notes.dropped {
+		return slices.Clone(l.notes.recent[n-l.notes.dropped:])
 	}
 	return l.allNotes(l.head())
 }
@@ -87,6 +107,9 @@ func (l *Log) allNotes(seq uint64) []Note {
 	}
 	for _, p := range l.rare.vanishedFrom() {
 		notes = append(notes, Note{Vanished: p})
+	}
+	if before := l.lostBefore(); before > 0 {
+		notes = append(notes, Note{LostBefore: before})
 	}
 	for _, a := range l.rare.aliases(l.base, seq) {
 		notes = append(notes, Note{Alias: a})
@@ -104,6 +127,8 @@ func (l *Log) apply(notes []Note) (placed bool) {
 			l.noteGone(goneEvent{n.Alias.Seq, n.OriginID})
 		case n.Vanished.Seq != 0:
 			l.noteVanished(n.Vanished)
+		case n.LostBefore != 0:
+			l.markPartial(n.LostBefore - 1)
 		default:
 			placed = l.alias(n.Alias.Seq, n.Alias.Former) || placed
 		}

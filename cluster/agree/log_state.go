@@ -2,52 +2,100 @@ package agree
 
 import (
 	"bytes"
-	"math"
+	"cmp"
 	"slices"
 	"time"
 
 	"freshet/ringbuf"
 )
 
-// The state, the newest event of each key, is kept longer than other events; see ringbuf.Ring.State. A relay that has followed a log without
-// a hole has the right state. A relay that begins with a hole, or comes from another branch, gets a copy.
+// The state, the newest event of each key, is kept longer than other events; see
+// ringbuf.Checkpoint. A relay that has followed a log without a hole has the right state. A relay
+// that begins with a hole, or comes from another branch, gets a copy.
 
-// state returns the newest event of each key up to a sequence. Only Position, ID, Commit and Body of the entries are set.
-func (l *Log) state(upTo uint64) (entries []Entry) {
+// StateDetail is the part of a ringbuf.Checkpoint that protocol 1 cannot carry in Copy.State.
+type StateDetail struct {
+	Others  []Entry // removals, and events without a key that follow a snapshot
+	Changed []ringbuf.KeySeq
+	Horizon ringbuf.Horizon
+}
+
+// state returns the value of each key up to a sequence. Only Position, ID, Commit and Body of the
+// entries are set.
+func (l *Log) state(upTo uint64) []Entry {
+	values, _ := l.checkpoint(0, upTo)
+	return values
+}
+
+// checkpoint returns Copy.State and Copy.Detail up to a sequence, without the events up to after.
+func (l *Log) checkpoint(after, upTo uint64) (values []Entry, detail *StateDetail) {
+	c := ringbuf.Checkpoint{Horizon: ringbuf.Horizon{Keyed: l.visible, Unkeyed: l.visible, Control: l.visible}}
 	if l.ring != nil {
-		events, _ := l.ring.State(new(ringbuf.StateCursor), ringbuf.CursorAfter(upTo), math.MaxInt)
-		for _, e := range events {
-			entry := Entry{Position: e.At, Commit: e.Commit.UnixMilli(), Body: e.Body}
-			if e.OwnID {
-				entry.ID = string(e.ID)
-			}
-			entries = append(entries, entry)
+		c = l.ring.CheckpointAfter(ringbuf.CursorAfter(after), ringbuf.CursorAfter(upTo))
+	}
+	entries := stateEntries(c.Events)
+	for _, e := range l.tail {
+		if e.Seq > upTo {
+			break
+		}
+		c.Horizon.Unkeyed, c.Horizon.Control = e.Seq, e.Seq
+		key, _ := ringbuf.KeyOf(e.Body)
+		switch {
+		case ringbuf.IsSnapshot(e.Body):
+			entries, c.Horizon.Snapshot, c.Horizon.Keyed = nil, true, e.Seq
+		case c.Horizon.Snapshot:
+		case key == nil:
+			continue
+		default:
+			entries = slices.DeleteFunc(entries, func(old Entry) bool {
+				other, _ := ringbuf.KeyOf(old.Body)
+				return bytes.Equal(other, key)
+			})
+		}
+		entries = append(entries, Entry{Position: e.Position, ID: e.ID, Commit: e.Commit, Body: e.Body})
+	}
+	values, detail = entries[:0], &StateDetail{Changed: c.Changed, Horizon: c.Horizon}
+	for _, e := range entries {
+		if key, remove := ringbuf.KeyOf(e.Body); len(key) == 0 || remove {
+			detail.Others = append(detail.Others, e)
+		} else {
+			values = append(values, e)
 		}
 	}
-	for _, e := range l.tail {
-		key, remove := ringbuf.KeyOf(e.Body)
-		if key == nil || e.Seq > upTo {
-			continue
+	return values, detail
+}
+
+func stateEntries(events []ringbuf.Event) []Entry {
+	entries := slices.Grow([]Entry(nil), len(events))
+	for _, e := range events {
+		entry := Entry{Position: e.At, Commit: e.Commit.UnixMilli(), Body: e.Body}
+		if e.OwnID {
+			entry.ID = string(e.ID)
 		}
-		entries = slices.DeleteFunc(entries, func(old Entry) bool {
-			other, _ := ringbuf.KeyOf(old.Body)
-			return bytes.Equal(other, key)
-		})
-		if !remove {
-			entries = append(entries, Entry{Position: e.Position, ID: e.ID, Commit: e.Commit, Body: e.Body})
-		}
+		entries = append(entries, entry)
 	}
 	return entries
 }
 
-// setState replaces the state by that of the log that is copied.
-func (l *Log) setState(entries []Entry) {
-	if len(entries) == 0 && l.ring == nil {
+// setState replaces the state by that of the log that is copied. detail is nil in protocol 1.
+func (l *Log) setState(values []Entry, detail *StateDetail) {
+	if l.ring == nil && l.visible == 0 {
 		return
 	}
-	events := make([]ringbuf.Event, len(entries))
-	for i, e := range entries {
-		events[i] = ringbuf.NewEvent(e.Position, ringbuf.Entry{Body: e.Body, ID: e.ID, Settled: true, Commit: time.UnixMilli(e.Commit)})
+	events := appendEvents(nil, values)
+	if detail == nil {
+		l.visibleRing().SetState(events)
+		return
 	}
-	l.visibleRing().SetState(events)
+	events = appendEvents(events, detail.Others)
+	slices.SortFunc(events, func(a, b ringbuf.Event) int { return cmp.Compare(a.At.Seq, b.At.Seq) })
+	l.visibleRing().Restore(ringbuf.Checkpoint{Events: events, Changed: detail.Changed, Horizon: detail.Horizon})
+}
+
+func appendEvents(events []ringbuf.Event, entries []Entry) []ringbuf.Event {
+	events = slices.Grow(events, len(entries))
+	for _, e := range entries {
+		events = append(events, ringbuf.NewEvent(e.Position, ringbuf.Entry{Body: e.Body, ID: e.ID, Settled: true, Commit: time.UnixMilli(e.Commit)}))
+	}
+	return events
 }

@@ -19,8 +19,9 @@ type Copy struct {
 	Notes   []Note // about everything up to Common
 	Entries []Entry
 	Ended   Ending
-	Anew    bool    // the receiver lacks entries before Base, or has others after Common: State replaces its state
-	State   []Entry // the newest event of each key
+	Anew    bool         // the receiver lacks entries before Base, or has others after Common: State replaces its state
+	State   []Entry      // the newest event of each key
+	Detail  *StateDetail // with Anew; nil: the sender speaks protocol 1
 }
 
 // Following.
@@ -42,6 +43,8 @@ type (
 		Goal   uint64 // the parent's newest visible entry
 		Tail   uint64 // the parent's newest entry, visible or not
 		Serial uint64 // of the Follow that it answers
+
+		InParts bool // the Copy lacks its state: see NextState
 	}
 	// Entries are the next ones. The parent shows everything up to Visible.
 	Entries struct {

@@ -108,8 +108,8 @@ func (r *Relay) redirect(t *topic, from string, req Request) {
 // serve begins to send a follower the log, from where both logs part.
 func (r *Relay) serve(t *topic, to string, f Follow) {
 	l := t.target()
-	c := l.copyFor(f.Lineage, f.Head, 0) // the entries follow when they are visible
-	b := Begin{Topic: Topic(t.name), Copy: c, Goal: l.visible, Tail: l.head(), Owner: t.knownOwner, Epoch: t.knownEpoch, Serial: f.Serial}
+	c, inParts := r.copyForFollower(l, to, f) // the entries follow when they are visible
+	b := Begin{Topic: Topic(t.name), Copy: c, Goal: l.visible, Tail: l.head(), Owner: t.knownOwner, Epoch: t.knownEpoch, Serial: f.Serial, InParts: inParts}
 	switch t.role {
 	case owner:
 		b.Owner, b.Epoch = r.cfg.Name, t.own.epoch
@@ -126,7 +126,16 @@ func (r *Relay) serve(t *topic, to string, f Follow) {
 }
 
 // copyFor returns how this log goes on for a peer with another one, with entries up to a sequence.
-func (l *Log) copyFor(spans Lineage, head, upTo uint64) (c Copy) {
+func (l *Log) copyFor(spans Lineage, head, upTo uint64) Copy {
+	c := l.copyLogFor(spans, head, upTo)
+	if c.Anew {
+		c.State, c.Detail = l.checkpoint(0, c.Base)
+	}
+	return c
+}
+
+// copyLogFor is copyFor without the state.
+func (l *Log) copyLogFor(spans Lineage, head, upTo uint64) (c Copy) {
 	c.Common, _ = common(l.spans, l.head(), spans, head)
 	c.Base = max(c.Common, l.base)
 	c.Lineage = l.spans
@@ -135,9 +144,7 @@ func (l *Log) copyFor(spans Lineage, head, upTo uint64) (c Copy) {
 	c.Notes = l.allNotes(c.Common)
 	c.Entries = l.after(c.Base, upTo)
 	c.Ended = l.ended
-	if c.Anew = head > c.Common || c.Base > head; c.Anew {
-		c.State = l.state(c.Base)
-	}
+	c.Anew = head > c.Common || c.Base > head
 	return c
 }
 

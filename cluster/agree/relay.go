@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"freshet/ringbuf"
 )
 
 // Config of one relay's part. A duration that is zero takes the default that its comment ends with.
@@ -13,6 +15,9 @@ type Config struct {
 	Nonce  uint32 // random, drawn once per process: keeps its epochs and keys apart from those of others
 	Alone  bool   // there will never be another relay: what is not known here, nobody knows
 	Limits Limits // of every topic
+
+	// Rules replace Limits and Ended for topics, but not for the cluster's own logs; nil: none.
+	Rules *ringbuf.Rules
 
 	Silence  time.Duration // a peer that owes an answer for this long is replaced; 1 s
 	Inquiry  time.Duration // a candidate waits this long for the last answer; 500 ms
@@ -60,6 +65,11 @@ type Relay struct {
 	keys        int                    // publishers' keys that are remembered for topics owned here
 	promises    map[string]keptPromise // of topics that were dropped here
 	swept       instant                // when old promises were last dropped
+
+	fixedRule ringbuf.Rule // of logs to which Config.Rules do not apply
+	memory    memory
+	displaced displaced
+	statePart int // bytes; statePartBytes except in tests
 
 	unrecorded []string                                // topics with news for the history on the disk
 	gapEvent   func(log string, after Position) []byte // see SetGapEvent
@@ -123,6 +133,7 @@ func New(cfg Config) *Relay {
 		promises: map[string]keptPromise{},
 	}
 	r.key = r.newKey()
+	r.fixedRule.Limits, r.statePart = cfg.Limits, statePartBytes
 	return r
 }
 
@@ -201,6 +212,12 @@ func (r *Relay) Receive(now time.Time, from string, m Message) {
 		r.onWhere(t, from, m)
 	case There:
 		r.onThere(t, from, m)
+	case Watched:
+		r.onWatched(t, from, m)
+	case NextState:
+		r.onNextState(t, from, m)
+	case StatePart:
+		r.onStatePart(t, from, m)
 	case Want:
 		r.onWant(t, from, m)
 	case Sourced:

@@ -4,21 +4,25 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"freshet/ringbuf"
 )
 
 // makeRoom drops one in roomShare of Config.Topics at once, so that most new topics find room without it.
 const roomShare = 100
 
 // makeRoom drops topics so that there is room for a new one: first ended ones, then those that were pulled because somebody subscribed,
-// since any stranger can cause that, then those that were silent for longest, and erased ones last. It drops only topics that this relay
-// owns and nobody uses. It says whether there were any.
+// since any stranger can cause that, then by priority those that were silent for longest, and erased ones last. It drops only topics that
+// this relay owns and nobody uses. It says whether there were any.
 func (r *Relay) makeRoom() bool {
 	if r.now.Sub(r.foundNoRoom) < time.Second {
 		return false // looking through many topics takes long, and there was none a moment ago
 	}
 	var idle []*topic
 	for _, t := range r.topics {
-		if t.role == owner && t.filled && !t.busy() && t.atRest() {
+		if t.role == owner && t.filled && !t.busy() && !t.watched() && t.atRest() {
 			idle = append(idle, t)
 		}
 	}
@@ -27,9 +31,14 @@ func (r *Relay) makeRoom() bool {
 		return false
 	}
 	slices.SortFunc(idle, func(a, b *topic) int {
-		return cmp.Or(trueFirst(!a.ended().Erased(), !b.ended().Erased()), trueFirst(a.hasEnded(), b.hasEnded()), trueFirst(a.pulled(), b.pulled()), cmp.Compare(a.quiet, b.quiet))
+		return cmp.Or(trueFirst(!a.ended().Erased(), !b.ended().Erased()), trueFirst(a.hasEnded(), b.hasEnded()), trueFirst(a.pulled(), b.pulled()),
+			cmp.Compare(a.rule.Priority, b.rule.Priority), cmp.Compare(a.quiet, b.quiet))
 	})
 	for _, t := range idle[:min(len(idle), 1+r.cfg.Topics/roomShare)] {
+		if ring := t.log.ring; ring != nil && (ring.Keys() > 0 || ring.Partial()) && !t.hasEnded() && !t.pulled() {
+			r.displaced.add(t.name, r.cfg.Topics)
+			r.reportLoss(t, ringbuf.LostToTopics)
+		}
 		r.forgetForAll(t)
 	}
 	return true
@@ -47,3 +56,22 @@ func trueFirst(a, b bool) int {
 
 // pulled says that the topic's events came from an origin that is asked for this topic alone.
 func (t *topic) pulled() bool { return t.log.marks[t.name].Epoch != 0 }
+
+// displaced has hashes of the last topics that makeRoom dropped with their state. If one comes back,
+// it begins partial.
+type displaced struct{ newer, older map[uint64]struct{} }
+
+// add remembers a name until at least most others were added, and no fewer than 65,536.
+func (d *displaced) add(name string, most int) {
+	if len(d.newer) >= max(most, 1<<16) {
+		d.newer, d.older = nil, d.newer
+	}
+	put(&d.newer, xxhash.Sum64String(name), struct{}{})
+}
+
+func (d *displaced) has(name string) bool {
+	hash := xxhash.Sum64String(name)
+	_, newer := d.newer[hash]
+	_, older := d.older[hash]
+	return newer || older
+}

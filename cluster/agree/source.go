@@ -43,7 +43,6 @@ type wantState struct {
 	id       string
 	to       string // the relay that was told
 	sent     instant
-	on       bool
 	answered bool // it has answered since
 	known    bool // an owner has answered that the origin has the topic
 }
@@ -53,7 +52,7 @@ type wantState struct {
 func (r *Relay) Want(now time.Time, name, id string) {
 	r.set(now)
 	t := r.topic(name)
-	t.want = wantState{on: true, id: id}
+	t.want = &wantState{id: id}
 	r.reconcile(t)
 	r.flush()
 }
@@ -62,11 +61,11 @@ func (r *Relay) Want(now time.Time, name, id string) {
 func (r *Relay) Unwant(now time.Time, name string) {
 	r.set(now)
 	t := r.topics[name]
-	if t == nil || !t.want.on {
+	if t == nil || t.want == nil {
 		return
 	}
 	to := t.want.to
-	t.want = wantState{}
+	t.want = nil
 	r.tellWant(t, to, Want{Topic: Topic(name), Over: true})
 	r.reconcile(t)
 	r.flush()
@@ -96,7 +95,7 @@ func (r *Relay) Source(now time.Time, name, to string, status uint64) {
 // requestPull tells the owner what is wanted here. At the owner, it tells this process what relays want, once it is clear where the log
 // ends.
 func (r *Relay) requestPull(t *topic) {
-	if w := &t.want; w.on {
+	if w := t.want; w != nil {
 		to := t.source()
 		switch {
 		case t.role == owner:
@@ -145,8 +144,8 @@ func (r *Relay) onWant(t *topic, from string, m Want) {
 }
 
 func (r *Relay) onSourced(t *topic, from string, m Sourced) {
-	w := &t.want
-	if !w.on || w.to != from {
+	w := t.want
+	if w == nil || w.to != from {
 		return
 	}
 	w.answered = true

@@ -32,8 +32,10 @@ type topic struct {
 	opened       bool   // this process was told Opened
 	over         Ending // this process was told Over
 
-	recorded *recorded // what the history on the disk has of it; nil: nothing
-	damage   *damage   // what that history has lost; nil: nothing
+	rule     *ringbuf.Rule // never nil
+	held     *holding      // nil: it is not accounted for; see memory.go
+	recorded *recorded     // what the history on the disk has of it; nil: nothing
+	damage   *damage       // what that history has lost; nil: nothing
 
 	due     instant // when reconcile must look at it next
 	keys    int     // publishers' keys, as counted in Relay.keys
@@ -71,7 +73,7 @@ type topic struct {
 	resumes     []*resume           // subscribers that wait to learn where they go on
 	feeds       map[string]feedPull // as the owner: see feed.go
 	early       map[uint64]int64    // as the owner: see noteFormerPull; by Entry.Sum, the time of the commit in Unix milliseconds
-	want        wantState           // see source.go
+	want        *wantState          // see source.go; nil: no pull is wanted here
 	wants       map[string]Want     // as the owner: see source.go; by relay, what this process was not told yet
 }
 
@@ -80,7 +82,11 @@ func (r *Relay) topic(name string) *topic {
 	if t := r.topics[name]; t != nil {
 		return t
 	}
-	t := &topic{name: name, log: newLog(&r.cfg.Limits), idle: r.now}
+	rule := r.ruleFor(name)
+	t := &topic{name: name, rule: rule, log: newLog(&rule.Limits), idle: r.now}
+	if r.displaced.has(name) {
+		t.log.markPartial(0)
+	}
 	t.outbox.counted = r.counted
 	t.promise = r.promises[name].promise
 	delete(r.promises, name)
@@ -101,7 +107,7 @@ func (t *topic) empty() bool { return t.target().head() == 0 && !t.hasEnded() }
 
 // wanted says whether somebody here, or a relay that follows from here, needs the topic's events.
 func (t *topic) wanted() bool {
-	return t.open || t.pinned || t.want.on || len(t.children)+len(t.waiting)+len(t.resumes)+len(t.awaitOwner) > 0 ||
+	return t.open || t.pinned || t.want != nil || len(t.children)+len(t.waiting)+len(t.resumes)+len(t.awaitOwner) > 0 ||
 		t.damage != nil && t.log.blank() // only other relays can say what the disk has lost
 }
 
@@ -171,6 +177,8 @@ func (r *Relay) announce(t *topic) {
 		t.settled = r.now
 	}
 	r.expire(t)
+	r.checkState(t)
+	r.account(t)
 	if t.filled == t.empty() {
 		t.filled = !t.filled
 		r.filled += map[bool]int{true: 1, false: -1}[t.filled]
@@ -259,7 +267,7 @@ func (r *Relay) receive(t *topic, c Copy) {
 		l.restart(c.Base, c.Lineage)
 	}
 	if c.Anew {
-		l.setState(c.State)
+		l.setState(c.State, c.Detail)
 	}
 	l.addRecords(c.Records)
 	for _, m := range c.Marks {
@@ -389,7 +397,8 @@ func (t *topic) mark(r *Relay) {
 
 // flush sends what the call has appended or committed: one message for each peer and topic.
 func (r *Relay) flush() {
-	for len(r.dirty) > 0 && !r.batching {
+	evictions := 0
+	for !r.batching && (len(r.dirty) > 0 || r.evictNext(&evictions)) {
 		t := r.dirty[0]
 		r.dirty = r.dirty[1:]
 		t.marked = false
@@ -415,7 +424,7 @@ func (r *Relay) resetPeer(t *topic, name string) {
 	if t.offer.to == name {
 		t.offer.to = ""
 	}
-	if t.want.to == name {
+	if t.want != nil && t.want.to == name {
 		t.want.to = ""
 	}
 	if t.outbox.to == name {
