@@ -21,8 +21,9 @@ or one token. New tokens are valid again.
 
 A token is given as it is, or by its id, which "freshet token -show" prints. Tokens of
 publish.tokens can be revoked too. Relays remember a revocation for 30 days. If your tokens are
-valid for longer, or much shorter, say how long with -for. A relay or a cluster that is stopped
-as a whole forgets it: take the token out of publish.tokens too, or change the key.
+valid for longer, or much shorter, say how long with -for. With history.dir, the revocation is
+on disk when the command returns. Without it, a relay or a cluster that is stopped as a whole
+forgets it: take the token out of publish.tokens too, or change the key.
 
 ` + cli.AdminHelp,
 	Define: func(flags *flag.FlagSet) cli.Action {

@@ -50,7 +50,10 @@ type revocations struct {
 
 func newRevocations(r *relay.Relay, m *membership, age time.Duration, log *slog.Logger) *revocations {
 	v := &revocations{relay: r, member: m, refresh: max(age/3, time.Second), log: log, news: make(chan struct{}, 1), begun: make(chan struct{})}
-	v.begin = sync.OnceFunc(func() { close(v.begun) })
+	v.begin = sync.OnceFunc(func() {
+		m.Pin(revocationLog) // before the history is read, which drops old logs that nobody needs
+		close(v.begun)
+	})
 	m.LogHandlers[accessLogs] = func(_ string, entries []agree.Entry) { v.show(entries) }
 	return v
 }
@@ -78,7 +81,6 @@ func (v *revocations) run(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	v.member.Pin(revocationLog)
 	again := time.NewTimer(v.refresh)
 	defer again.Stop()
 	for {
@@ -94,7 +96,7 @@ func (v *revocations) run(ctx context.Context) {
 			if len(v.relay.Revocations()) == 0 {
 				break
 			}
-			if err := v.record(ctx); err != nil && ctx.Err() == nil {
+			if _, err := v.record(ctx); err != nil && ctx.Err() == nil {
 				v.log.Warn("other relays do not know the revoked tokens yet", "error", err)
 				again.Reset(time.Second)
 			}
@@ -116,10 +118,10 @@ func (v *revocations) learn() (lacking bool) {
 	return lacking
 }
 
-// record writes all revocations that this relay knows to the log.
-func (v *revocations) record(ctx context.Context) error {
-	_, _, _, err := v.member.Commit(ctx, revocationLog, "", 0, []ringbuf.Entry{{Body: v.relay.Revocations()}})
-	return err
+// record writes all revocations that this relay knows to the log, and returns their position.
+func (v *revocations) record(ctx context.Context) (id string, err error) {
+	id, _, _, err = v.member.Commit(ctx, revocationLog, "", 0, []ringbuf.Entry{{Body: v.relay.Revocations()}})
+	return id, err
 }
 
 // ServeHTTP answers POST /revoke?subject=USER or ?token=ID. Both can occur several times. for= says how long the tokens
@@ -162,9 +164,14 @@ func (v *revocations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	v.log.Info("tokens revoked", "subjects", query["subject"], "tokens", len(query["token"]), "for", valid)
 	ctx, cancel := context.WithTimeout(r.Context(), adminTimeout)
 	defer cancel()
-	if err := v.record(ctx); err != nil {
+	id, err := v.record(ctx)
+	if err != nil {
 		v.show(nil) // run tries again
 		writeProblem(w, http.StatusServiceUnavailable, "the tokens are revoked at this relay; the others could not be told yet, and will be once they can be reached")
+		return
+	}
+	if err := v.member.Sync(ctx, revocationLog, id); err != nil {
+		writeProblem(w, http.StatusServiceUnavailable, "the tokens are revoked, but that is not on disk yet and a restart may undo it; try again: "+err.Error())
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
