@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -150,26 +151,33 @@ func TestCutHistory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		before := 0
-		for cut := range len(whole) + 1 {
-			c.relays = nil
+		kept := make([]int, len(whole)+1) // events, by the length of the file
+		var relays sync.WaitGroup
+		running := make(chan struct{}, 32) // most of their time is fsync
+		for cut := range kept {
 			rest := t.TempDir()
 			if err := os.WriteFile(filepath.Join(rest, name), whole[:cut], 0o600); err != nil {
 				t.Fatal(err)
 			}
-			r := c.add("", alone, withHistory(rest))
-			<-r.Joined()
-			r.Open("t")
-			r.rings.wait(t, "open", func() bool { return r.rings.opened["t"] })
-			c.commit(r, "t")
-			r.rings.mu.Lock()
-			got := len(slices.DeleteFunc(slices.Clone(r.rings.read["t"]), isGap)) - 1
-			r.rings.mu.Unlock()
+			running <- struct{}{}
+			relays.Go(func() {
+				defer func() { <-running }()
+				r := (&testCluster{t: t}).add("", alone, withHistory(rest))
+				<-r.Joined()
+				r.Open("t")
+				r.rings.wait(t, "open", func() bool { return r.rings.opened["t"] })
+				c.commit(r, "t")
+				r.stop()
+				kept[cut] = len(slices.DeleteFunc(r.rings.read["t"], isGap)) - 1
+			})
+		}
+		relays.Wait()
+		before := 0
+		for cut, got := range kept {
 			if got < before || got > before+1 {
 				t.Fatalf("cut after %d of %d bytes there are %d events; after one byte less there were %d", cut, len(whole), got, before)
 			}
 			before = got
-			r.stop()
 		}
 		if before != events {
 			t.Errorf("uncut there are %d events, want %d", before, events)

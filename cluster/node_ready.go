@@ -75,6 +75,9 @@ func (n *Node) becomeReady(ctx context.Context) error {
 
 // whyNotReady returns what the cluster lacks before this relay is ready, or nil.
 func (n *Node) whyNotReady(ctx context.Context) error {
+	if err := n.links.checkCompatible(); err != nil {
+		return err
+	}
 	reached, err := ask(ctx, n, n.relay.Reached)
 	switch {
 	case err != nil:

@@ -17,6 +17,9 @@ type Status struct {
 	Topics  agree.Counts   `json:"topics"`
 	Differ  []string       `json:"other_settings,omitempty"` // relays whose settings differ from this one's, but should not
 	Change  *ChangeStatus  `json:"last_change,omitempty"`    // none: no topic has changed hands here
+
+	Outdated     []string          `json:"outdated,omitempty"`     // see Node.Outdated
+	Incompatible map[string]string `json:"incompatible,omitempty"` // by name, why this relay cannot work with that one
 }
 
 // ChangeStatus is an event in which this relay got topics or lost them.
@@ -36,8 +39,9 @@ type MemberStatus struct {
 	Since    *time.Time  `json:"since,omitempty"` // when it was lost
 	Gossip   string      `json:"gossip"`
 	Links    string      `json:"links"`
-	Protocol uint8       `json:"protocol"`
-	Link     *LinkStatus `json:"link,omitempty"` // none: there is no link now, or it is this relay
+	Protocol uint8       `json:"protocol"`          // the oldest version that it speaks
+	Version  string      `json:"version,omitempty"` // of its program; none: it announces none
+	Link     *LinkStatus `json:"link,omitempty"`    // none: there is no link now, or it is this relay
 }
 
 // LinkStatus describes a link.
@@ -104,11 +108,12 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 		return Status{}, err
 	}
 	s.Differ = n.members.otherSettings()
+	s.Outdated, s.Incompatible = slices.Clone(n.Outdated()), n.links.incompatible()
 	alive := n.members.Alive()
 	for _, m := range alive {
 		s.Members = append(s.Members, MemberStatus{
 			Name: m.Name, Region: m.Region, Role: m.Role.String(), State: m.State.String(), Gossip: m.Gossip, Links: m.Link,
-			Protocol: m.Protocol, Link: n.links.status(m.Name),
+			Protocol: m.Protocol, Version: m.Version, Link: n.links.status(m.Name),
 		})
 	}
 	for _, m := range lost {
@@ -117,6 +122,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 		}
 		s.Members = append(s.Members, MemberStatus{
 			Name: m.Name, Region: m.Region, Role: m.Role.String(), State: "lost", Since: &m.lostSince, Gossip: m.Gossip, Links: m.Link, Protocol: m.Protocol,
+			Version: m.Version,
 		})
 	}
 	slices.SortFunc(s.Members, func(a, b MemberStatus) int { return strings.Compare(a.Name, b.Name) })

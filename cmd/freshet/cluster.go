@@ -7,6 +7,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -26,7 +29,8 @@ var clusterCommand = &cli.Command{
 Without arguments: the members that the relay knows by gossip, and its links to them.
 DELAY is the round-trip time. QUIET is the time since something came over the link, which is
 less than a second as a rule. LAG is what the other relay has not taken yet, in bytes. UP is
-how long the link has lasted. Lost members are shown for an hour.
+how long the link has lasted. Lost members are shown for an hour. Below the table are the
+version of each relay, and an error for each relay whose release is incompatible.
 
 With "topic NAME": the topic's owner and standby, the relay of each region that the others
 there follow, the subscribers at all relays, whether the topic has ended, what is kept, and
@@ -108,8 +112,28 @@ func writeCluster(w io.Writer, s cluster.Status, now time.Time) error {
 	if s.Change != nil {
 		fmt.Fprintf(&text, "%v ago it %s\n", now.Sub(s.Change.Time).Round(time.Second), changeText(*s.Change))
 	}
+	writeVersions(&text, s)
 	_, err := text.WriteTo(w)
 	return err
+}
+
+// writeVersions prints which relays run each version, and which are outdated or incompatible.
+func writeVersions(w io.Writer, s cluster.Status) {
+	byVersion := map[string][]string{}
+	for _, m := range s.Members {
+		if m.Version != "" && m.Since == nil {
+			byVersion[m.Version] = append(byVersion[m.Version], m.Name)
+		}
+	}
+	for _, version := range slices.Sorted(maps.Keys(byVersion)) {
+		fmt.Fprintf(w, "version %s: %s\n", strings.Trim(strconv.Quote(version), `"`), strings.Join(byVersion[version], ", "))
+	}
+	if len(s.Outdated) > 0 {
+		fmt.Fprintf(w, "version b169046 or older: %s (some features wait for their upgrade)\n", strings.Join(s.Outdated, ", "))
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Incompatible)) {
+		fmt.Fprintf(w, "error: %s runs an incompatible release: %s\n", name, s.Incompatible[name])
+	}
 }
 
 // changeText describes how topics came to the relay or left it.

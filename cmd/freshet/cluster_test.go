@@ -133,3 +133,20 @@ lineage      none
 		}
 	}
 }
+
+func TestWriteVersions(t *testing.T) {
+	var out strings.Builder
+	writeVersions(&out, cluster.Status{
+		Members:      []cluster.MemberStatus{{Name: "a", Version: "v2"}, {Name: "b"}, {Name: "c", Version: "v2"}, {Name: "d", Version: "v9\x1b"}},
+		Outdated:     []string{"b"},
+		Incompatible: map[string]string{"d": "it speaks link protocol 9, this relay speaks 1 to 2"},
+	})
+	want := `version v2: a, c
+version v9\x1b: d
+version b169046 or older: b (some features wait for their upgrade)
+error: d runs an incompatible release: it speaks link protocol 9, this relay speaks 1 to 2
+`
+	if out.String() != want {
+		t.Errorf("got\n%swant\n%s", &out, want)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"freshet/cluster"
+	"freshet/cluster/history"
 	"freshet/cmd/freshet/config"
 )
 
@@ -30,11 +31,14 @@ func historyMetrics(n *cluster.Node) []prometheus.Collector {
 	}
 }
 
-// checkHistory returns an error if history.dir is not writable. It does not create the folder, since the relay may run
-// as another user.
+// checkHistory returns an error if history.dir is not writable or has a newer format. It does not
+// create the folder, since the relay may run as another user.
 func checkHistory(c config.History) error {
 	if c.Dir == "" {
 		return nil
+	}
+	if err := history.CheckFormat(c.Dir); err != nil {
+		return fmt.Errorf("history.dir %s: %w", c.Dir, err)
 	}
 	there, err := filepath.Abs(c.Dir)
 	for err == nil {

@@ -49,6 +49,7 @@ func newMembership(c *config.Config, log *slog.Logger, metrics prometheus.Regist
 	if c.History.Dir != "" && metrics != nil {
 		metrics.MustRegister(historyMetrics(n)...)
 	}
+	n.Version = Version()
 	n.Log, n.Network = log, network
 	if n.Alone = !c.Cluster.On(); !n.Alone {
 		n.Metrics = metrics

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"freshet/cluster/history"
 	"freshet/cmd/freshet/config"
 	"freshet/cmd/freshet/upgrade"
 )
@@ -25,6 +26,9 @@ type succession struct {
 func findOld(c *config.Config) (*upgrade.Predecessor, error) {
 	if c.History.Dir == "" || c.Cluster.On() { // in a cluster, other relays serve meanwhile
 		return nil, nil
+	}
+	if err := history.CheckFormat(c.History.Dir); err != nil { // while the old process can still go on
+		return nil, fmt.Errorf("history.dir %s: %w", c.History.Dir, err)
 	}
 	return upgrade.Find(c.History.Dir)
 }
