@@ -76,6 +76,7 @@ type Node struct {
 	keyCount      atomic.Int64             // publish keys that are remembered
 	outdated      atomic.Pointer[[]string] // see Outdated
 	historyWriter historyWriter
+	retention     retention
 
 	// mu guards queued: calls of the protocol by callers that must not wait, in order.
 	mu     sync.Mutex

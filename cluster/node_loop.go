@@ -109,6 +109,7 @@ func (n *Node) step(call func()) {
 	n.now = n.clock()
 	call()
 	n.updateOutdated()
+	n.updateUsage()
 	n.carryOut(n.relay.Take())
 	n.keyCount.Store(int64(n.relay.KeysRemembered()))
 	n.changes.logDue(n.now, n.relay.Count)
@@ -150,6 +151,8 @@ func (n *Node) carryOut(out agree.Output) {
 			if IsTopic(d.Topic) {
 				n.Rings.LogTrimmed(d.Topic)
 			}
+		case agree.StateLost:
+			n.warnOfLoss(d)
 		case agree.Merged:
 			if IsTopic(d.Topic) {
 				n.Rings.LogMerged(d.Topic, d.Route)

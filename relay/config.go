@@ -17,6 +17,7 @@ import (
 	"freshet/relay/clients"
 	"freshet/relay/push"
 	"freshet/relay/topic"
+	"freshet/ringbuf"
 )
 
 // Config configures a relay. With only Logs set, it has no listeners, and answers only through its Handler. New reads
@@ -97,6 +98,9 @@ type Topics struct {
 	Forget time.Duration // how long the relay remembers the head and the newest id of an unused topic; 0 = 24 h
 	// Coalesce is how long a wake-up of subscribers can be delayed, so that more events share it. 0 = not at all.
 	Coalesce time.Duration
+	// Rules replace Age, Coalesce and the limits of Logs, which must then be a topic.Retainer, such
+	// as a cluster.Node. nil = none; at Limits.Memory the least recently used topic is evicted.
+	Rules *ringbuf.Rules
 }
 
 // Limits limits the whole relay. The configuration, the metrics, and the answers to clients that exceed a limit call it

@@ -61,6 +61,9 @@ func New(config Config) (*Relay, error) {
 	if config.Logs == nil {
 		return nil, errors.New("relay: Config.Logs is not set")
 	}
+	if err := checkRules(config.Topics.Rules, config.Logs); err != nil {
+		return nil, err
+	}
 	r := &Relay{
 		config:      config,
 		connections: clients.NewQuota(config.Limits.Connections, config.Limits.AddressShare),
@@ -99,6 +102,9 @@ func New(config Config) (*Relay, error) {
 	r.admin = r.newAdminServer()
 	r.audience = r.newAudience()
 	r.metrics = newMetrics(r)
+	if rules := config.Topics.Rules; rules != nil {
+		r.topics.Retain(rules, config.Limits.Memory)
+	}
 	return r, nil
 }
 

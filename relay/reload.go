@@ -1,6 +1,11 @@
 package relay
 
-import "fmt"
+import (
+	"fmt"
+
+	"freshet/relay/topic"
+	"freshet/ringbuf"
+)
 
 // A policy has the settings that Reload replaces together.
 type policy struct {
@@ -13,10 +18,14 @@ func newPolicy(c *Config) *policy { return &policy{newSharing(c), c.Compress.Exc
 
 // Reload applies some settings of another Config: Access, Origins, Compress.Except, LogRequests, and of Limits
 // Connections, Subscribers, Publishes and AddressShare. Streams continue, unless their tokens are no longer valid.
+// If Topics.Rules is set, it applies them and Limits.Memory, too.
 // After an error nothing has changed. Calls must not overlap.
 func (r *Relay) Reload(c Config) error {
 	c, err := c.withDefaults()
 	if err != nil {
+		return err
+	}
+	if err := checkRules(c.Topics.Rules, r.config.Logs); err != nil {
 		return err
 	}
 	if err := r.access.Reload(c.Access); err != nil {
@@ -31,6 +40,17 @@ func (r *Relay) Reload(c Config) error {
 	for _, e := range r.engines {
 		e.SetAddressShare(l.AddressShare)
 	}
+	if c.Topics.Rules != nil {
+		l.Memory = c.Limits.Memory
+		r.topics.Retain(c.Topics.Rules, l.Memory)
+	}
 	r.metrics.setLimits(l)
+	return nil
+}
+
+func checkRules(rules *ringbuf.Rules, logs Logs) error {
+	if _, ok := logs.(topic.Retainer); rules != nil && !ok {
+		return fmt.Errorf("relay: Topics.Rules is set, but Logs (%T) is not a topic.Retainer", logs)
+	}
 	return nil
 }

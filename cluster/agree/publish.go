@@ -288,7 +288,7 @@ func (r *Relay) submit(t *topic, to string) {
 	} else {
 		b.to, b.sent = to, r.now
 	}
-	m.Publications, m.More = b.nextBatch(r.cfg.Batch, r.cfg.Limits)
+	m.Publications, m.More = b.nextBatch(r.cfg.Batch, t.rule.Limits)
 	b.flight = append(b.flight, batch{number: m.Batch, sent: r.now, parts: m.Publications})
 	if b.lackedBy != to || r.now.Sub(b.lackedSince) < r.cfg.Reach {
 		m.Shown, m.Last = t.log.position(t.log.visible), b.last

@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+// The Set evicts only on behalf of Logs that cannot; see Set.Retain.
+//
 // When the events of all topics take more than Config.Memory, the least recently used topic loses the older half of its
 // events, then half of the rest, and so on. Each shard lists its topics with events in the order of their use.
 
@@ -30,7 +32,7 @@ func (s *Set) appended(t *topic, commit time.Time) {
 // limitMemory evicts events until they take no more than Config.Memory. The caller must hold no lock.
 func (s *Set) limitMemory() {
 	most := int64(s.config.Memory)
-	if s.memory.Load() <= most {
+	if s.logsEvict() || s.memory.Load() <= most {
 		return
 	}
 	s.freeing.Lock()
@@ -91,6 +93,10 @@ func (s *Set) releaseTrimmed(t *topic) {
 
 // expire evicts the events that are older than Config.Age.
 func (s *Set) expire(now time.Time) {
+	if s.logsEvict() {
+		s.each(func(t *topic) { t.ring().Tidy() })
+		return
+	}
 	var found []*topic
 	for i := range s.shards {
 		sh := &s.shards[i]

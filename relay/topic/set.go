@@ -56,9 +56,10 @@ type Set struct {
 	known  atomic.Int64   // all others
 	shards [shardCount]shard
 
-	memory  atomic.Int64 // sum of the topics' footprints
-	freeing sync.Mutex   // held by whoever frees memory; taken before all other locks
-	copies  budget       // see Subscriber.sendPart
+	rules   atomic.Pointer[ringbuf.Rules] // nil = Retain was not called
+	memory  atomic.Int64                  // sum of the topics' footprints
+	freeing sync.Mutex                    // held by whoever frees memory; taken before all other locks
+	copies  budget                        // see Subscriber.sendPart
 
 	archives   archives
 	sources    sources
@@ -95,6 +96,7 @@ func New(c Config) *Set {
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.metrics = newMetrics(s)
+	s.registerStateMetrics()
 	return s
 }
 

@@ -81,12 +81,12 @@ func (t *topic) count(size int) {
 	t.set.memory.Add(int64(size) - t.footprint.Swap(int64(size)))
 }
 
-// expire evicts the events that are older than Config.Age.
+// expire evicts the events that are older than the topic's rule allows.
 func (t *topic) expire(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if ring := t.events(); ring != nil {
-		t.trim(ring, ring.Since(now.Add(-t.set.config.Age)).Seq())
+		t.trim(ring, t.firstFresh(ring, now).Seq())
 		ring.Tidy()
 		t.weigh()
 	}

@@ -26,7 +26,7 @@ type Fanout[S any] struct {
 type Part[S any] struct {
 	// Static after construction.
 	notify func(*Part[S]) // Scheduler.Post
-	hold   time.Duration
+	hold   atomic.Int64   // a time.Duration
 
 	streams  atomic.Int32
 	dirty    atomic.Bool                 // woken, and the walk has not begun
@@ -44,9 +44,17 @@ type Part[S any] struct {
 func New[S Stream[S]](loops []*Scheduler[S], hold time.Duration) *Fanout[S] {
 	f := &Fanout[S]{parts: make([]Part[S], len(loops))}
 	for i, scheduler := range loops {
-		f.parts[i].notify, f.parts[i].hold = scheduler.Post, hold
+		f.parts[i].notify = scheduler.Post
 	}
+	f.SetHold(hold)
 	return f
+}
+
+// SetHold changes the time between walks, from the next walk on. Any goroutine may call it.
+func (f *Fanout[S]) SetHold(hold time.Duration) {
+	for i := range f.parts {
+		f.parts[i].hold.Store(int64(hold))
+	}
 }
 
 // Part returns the part of the loop with that number.

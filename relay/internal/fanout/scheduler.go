@@ -33,7 +33,7 @@ func (sc *Scheduler[S]) Woken(p *Part[S], now time.Duration) {
 		return
 	}
 	p.dirty.Store(false) // before any stream is polled: what comes later wakes again
-	p.due = now + p.hold
+	p.due = now + time.Duration(p.hold.Load())
 	p.groups.begin()
 	if index := p.filtered.Load(); index != nil {
 		index.woken = true

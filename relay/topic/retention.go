@@ -1,0 +1,74 @@
+package topic
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"freshet/ringbuf"
+)
+
+// A Retainer is Logs that decides on its own what to evict, by rules and within a memory limit.
+// Unlike the Set, it can know that a topic has subscribers at other relays.
+type Retainer interface {
+	// Retain sets the rules, and the memory of all logs in bytes. It must not block.
+	Retain(rules *ringbuf.Rules, memory int)
+	// Usage may be called by any goroutine.
+	Usage() ringbuf.Usage
+}
+
+// Retain leaves eviction to Config.Logs, which must be a Retainer. The rules replace Config.Age and
+// Config.Coalesce, and memory replaces Config.Memory as the limit of the logs. Later calls apply to
+// existing topics and streams, too.
+func (s *Set) Retain(rules *ringbuf.Rules, memory int) {
+	s.rules.Store(rules)
+	s.config.Logs.(Retainer).Retain(rules, memory)
+	s.each(func(t *topic) {
+		t.audience.mu.Lock()
+		defer t.audience.mu.Unlock()
+		for _, f := range t.audience.fanouts {
+			if held, ok := f.Fanout.(interface{ SetHold(time.Duration) }); ok {
+				held.SetHold(t.rule().Coalesce)
+			}
+		}
+	})
+}
+
+// logsEvict reports whether Retain was called.
+func (s *Set) logsEvict() bool { return s.rules.Load() != nil }
+
+func (t *topic) rule() ringbuf.Rule {
+	if rules := t.set.rules.Load(); rules != nil {
+		return *rules.For(t.name)
+	}
+	return ringbuf.Rule{Limits: ringbuf.Limits{Age: t.set.config.Age}, Coalesce: t.set.config.Coalesce}
+}
+
+// firstFresh returns the place before the oldest event that is not too old.
+func (t *topic) firstFresh(ring *ringbuf.Ring, now time.Time) ringbuf.Cursor {
+	if age := t.rule().Age; age > 0 {
+		return ring.Since(now.Add(-age))
+	}
+	return ring.Oldest()
+}
+
+func (s *Set) usage() ringbuf.Usage {
+	if s.logsEvict() {
+		return s.config.Logs.(Retainer).Usage()
+	}
+	return ringbuf.Usage{Bytes: int(s.memory.Load()), Evictions: s.metrics.trims.Load()}
+}
+
+func (s *Set) registerStateMetrics() {
+	register := promauto.With(s.config.Metrics)
+	register.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "freshet_relay_partial_topics", Help: "Topics whose state has lost keys.",
+	}, func() float64 { return float64(s.usage().Partial) })
+	for cause := ringbuf.LostToKeys; cause < ringbuf.Causes; cause++ {
+		register.NewCounterFunc(prometheus.CounterOpts{
+			Name: "freshet_relay_state_losses_total", Help: "Times a topic's state lost keys, by limit.",
+			ConstLabels: prometheus.Labels{"limit": cause.Limit()},
+		}, func() float64 { return float64(s.usage().Losses[cause]) })
+	}
+}
