@@ -17,6 +17,7 @@ QUICK := ./ringbuf ./relay/access ./relay/audience ./relay/clients ./relay/push 
 
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 NATS        := github.com/nats-io/natscli/nats@v0.5.1
+NATS_MODULE := github.com/nats-io/nats-server/v2@v2.15.3
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.8.0
 
@@ -115,7 +116,7 @@ lint: .ci/node_modules/.package-lock.json ## gofmt, vet, staticcheck, ESLint, ts
 	else echo "$$out"; exit 1; fi
 
 .PHONY: tools
-tools: .ci/node_modules/.package-lock.json $(BIN)/nfpm $(BIN)/h2spec $(BIN)/nats $(BIN)/servers/.unpacked $(CLIENTS)/node_modules/.package-lock.json
+tools: .ci/node_modules/.package-lock.json $(BIN)/nfpm $(BIN)/h2spec $(BIN)/nats $(BIN)/nats-server-current $(BIN)/servers/.unpacked $(CLIENTS)/node_modules/.package-lock.json
 
 # Quiet where everything is there; else as root, or through sudo.
 .PHONY: packages
@@ -139,6 +140,10 @@ $(BIN)/nfpm:
 
 $(BIN)/nats:
 	@GOBIN=$(BIN) go install $(NATS)
+
+# Beside the distribution's nats-server, which is years older.
+$(BIN)/nats-server-current:
+	@GOBIN=$@.tmp go install $(NATS_MODULE) && mv $@.tmp/nats-server $@ && rmdir $@.tmp
 
 # Unpacked, with the libraries that are missing here: installing these packages would start the servers on this machine.
 $(BIN)/servers/.unpacked: Makefile | packages
