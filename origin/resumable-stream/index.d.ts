@@ -20,8 +20,8 @@ export interface ResumableStreamContext {
   resumableStream(streamId: string, makeStream: () => ReadableStream<string>, skipCharacters?: number): Promise<ReadableStream<string> | null>;
 
   /**
-   * Begins a stream. What makeStream returns is read to its end, even if nobody reads the copy that this returns. null: there is, or was, a
-   * stream with this id.
+   * Begins a stream. What makeStream returns is read to its end, even if nobody reads the copy that this returns. It replaces an earlier
+   * stream with this id for later readers; those who are reading that one finish it.
    */
   createNewResumableStream(streamId: string, makeStream: () => ReadableStream<string>, skipCharacters?: number): Promise<ReadableStream<string> | null>;
 

@@ -6,7 +6,11 @@
 // The topic's first event has the type "begin": whoever published it owns the stream. Then comes the text, each event a part of it as a JSON
 // string. The topic ends with the text, so no reader waits for a message that was lost. If whoever makes the text dies, readers notice that
 // they get no sign of life, events of type "alive", any more.
+//
+// An ended topic cannot be reused, so each further stream under an id is a new generation, in the
+// topic PREFIX/ID.N. N is the number of events in PREFIX/ID.generations, as its position tells.
 
+const PART = 16_384; // UTF-16 code units in one event: as JSON, well below limits.event_bytes
 const SILENCE = 15_000; // ms between signs of life; so long the relay may take to acknowledge an event
 const WINDOW = 64; // events that are sent ahead of the relay's acknowledgement
 const ATTEMPTS = 8; // that may fail in a row, which takes ten seconds or so
@@ -17,31 +21,42 @@ export function createResumableStreamContext({
   relay = process.env.FRESHET_URL ?? "http://127.0.0.1:8080",
   token = process.env.FRESHET_TOKEN,
 } = {}) {
-  const topicOf = (id) => {
-    const segment = id.replace(/[^\w-]/gu, (c) => `~${c.codePointAt(0).toString(36)}~`);
-    return { url: `${relay.replace(/\/$/, "")}/events/${keyPrefix}/${segment}`, headers: token ? { Authorization: `Bearer ${token}` } : {} };
+  const escape = (c) => `~${c.codePointAt(0).toString(36)}~`;
+  const prefix = keyPrefix.split("/").filter(Boolean)
+    .map((segment) => encodeURIComponent(segment.replace(/[^\p{L}\p{M}\p{Nd}._~:@=!^&+$|-]/gu, escape)));
+  const topicOf = (id, suffix) => {
+    const segment = id.replace(/[^\w-]/gu, escape) + (suffix === "0" ? "" : `.${suffix}`);
+    return { url: [relay.replace(/\/$/, ""), "events", ...prefix, segment].join("/"), headers: token ? { Authorization: `Bearer ${token}` } : {} };
   };
+  const newestTopicOf = async (id) => topicOf(id, (await countOf(topicOf(id, "generations"))) ?? "0");
+  const claim = async (topic) => !(await stateOf(topic)) && begin(topic);
 
-  async function createNewResumableStream(id, makeStream) {
-    const topic = topicOf(id);
-    if (!(await begin(topic))) return null;
+  function produce(topic, makeStream) {
     const text = new Text();
     const published = publish(topic, text).catch((error) => console.error(`${topic.url}: no other reader gets the text: ${error.message}`));
     waitUntil?.(published);
     return text.take(makeStream);
   }
 
+  async function createNewResumableStream(id, makeStream) {
+    let topic = await newestTopicOf(id);
+    while (!(await claim(topic))) topic = topicOf(id, await increment(topicOf(id, "generations")));
+    return produce(topic, makeStream);
+  }
+
   async function resumeExistingStream(id, skipCharacters) {
-    const topic = topicOf(id);
+    const topic = await newestTopicOf(id);
     return (await stateOf(topic)) ? read(topic, skipCharacters) : undefined;
   }
 
   async function resumableStream(id, makeStream, skipCharacters) {
-    const resume = () => resumeExistingStream(id, skipCharacters);
-    return (await resume()) ?? (await createNewResumableStream(id, makeStream)) ?? (await resume()) ?? null;
+    const topic = await newestTopicOf(id);
+    return (await claim(topic)) ? produce(topic, makeStream) : read(topic, skipCharacters);
   }
 
-  return { createNewResumableStream, resumeExistingStream, resumableStream, hasExistingStream: (id) => stateOf(topicOf(id)) };
+  const hasExistingStream = async (id) => stateOf(await newestTopicOf(id));
+
+  return { createNewResumableStream, resumeExistingStream, resumableStream, hasExistingStream };
 }
 
 // ---- requests
@@ -81,13 +96,36 @@ async function begin({ url, headers }) {
 }
 
 // stateOf returns null if nobody has published to the topic, "DONE" if it has ended, and else true.
-async function stateOf({ url, headers }) {
+async function stateOf(topic) {
+  const count = await countOf(topic);
+  if (count === undefined) return "DONE";
+  return count === "0" ? null : true;
+}
+
+// A position ends with the number of events up to it, in base 36.
+const countIn = (position) => position.slice(position.lastIndexOf("-") + 1);
+
+// increment publishes an event, and returns the topic's count with it.
+async function increment({ url, headers }) {
+  const options = { method: "POST", headers: { ...headers, "Idempotency-Key": crypto.randomUUID() } };
+  for (let failures = 0; ; await pause(failures)) {
+    const response = await request(url, options);
+    try {
+      return countIn((await response.json()).id);
+    } catch (error) {
+      if (++failures > ATTEMPTS) throw error;
+    }
+  }
+}
+
+// countOf returns how many events a topic has had, or undefined if it has ended.
+async function countOf({ url, headers }) {
   for (;;) {
     const stop = new AbortController();
     const { status, body } = await request(`${url}?control=off`, { headers, signal: stop.signal }, 410);
-    if (status !== 200) return "DONE";
+    if (status !== 200) return undefined;
     try {
-      for await (const { id } of blocksOf(body)) return id.endsWith("-0") ? null : true; // a position ends with the number of events before it
+      for await (const { id } of blocksOf(body)) return countIn(id);
     } catch {} // the connection broke
     finally {
       stop.abort();
@@ -123,7 +161,7 @@ class Text {
       } catch (error) {
         reader?.error(error);
         this.#flush();
-        this.#push(`event: error\ndata: ${JSON.stringify(String(error))}\n\n`);
+        this.#push(`event: error\ndata: ${JSON.stringify(String(error).slice(0, PART))}\n\n`);
       }
       clearInterval(alive);
       this.done = true;
@@ -136,8 +174,11 @@ class Text {
   #flush() {
     clearTimeout(this.#timer);
     this.#timer = null;
-    if (this.#part) this.#push(`data: ${JSON.stringify(this.#part)}\n\n`);
-    this.#part = "";
+    while (this.#part) {
+      const size = this.#part.codePointAt(PART - 1) > 0xffff ? PART - 1 : PART; // keeps a surrogate pair whole
+      this.#push(`data: ${JSON.stringify(this.#part.slice(0, size))}\n\n`);
+      this.#part = this.#part.slice(size);
+    }
     this.wake();
   }
 

@@ -22,7 +22,7 @@ func TestResumableStream(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 			defer cancel()
 			between := newProxy(t, relay.URL("plain"), set...)
-			out, err := exec.CommandContext(ctx, node, "testdata/resumable/stream.mjs", between.url()).CombinedOutput()
+			out, err := exec.CommandContext(ctx, node, "testdata/resumable/stream.mjs", between.url(), relay.URL("plain")).CombinedOutput()
 			if err != nil || !strings.HasSuffix(string(out), "fine\n") {
 				t.Fatalf("%v\n%s", err, out)
 			}

@@ -1,5 +1,5 @@
 // Uses origin/resumable-stream as an application does that streams the answers of a language model. The argument is a relay whose connections
-// break.
+// break, and then the same relay without that.
 import assert from "node:assert/strict";
 import { createResumableStreamContext } from "../../../../../origin/resumable-stream/index.js";
 
@@ -45,7 +45,29 @@ await Promise.all(waits);
 assert.equal(await streams.hasExistingStream(id), "DONE");
 assert.equal(await textOf(await streams.resumeExistingStream(id)), answer);
 assert.equal(await textOf(await streams.resumableStream(id, makeNone, answer.length - 3)), answer.slice(-3));
-assert.equal(await streams.createNewResumableStream(id, makeNone), null);
+
+// Another stream under the same id replaces it, whether or not the earlier one has ended.
+const makeText = (text) => () => new ReadableStream({ start: (c) => (c.enqueue(text), c.close()) });
+for (const text of ["second", "third"]) {
+  assert.equal(await textOf(await streams.createNewResumableStream(id, makeText(text))), text);
+  assert.equal(await textOf(await streams.resumeExistingStream(id)), text);
+  assert.equal(await textOf(await streams.resumableStream(id, makeNone)), text);
+}
+let slow;
+await streams.createNewResumableStream("regenerated", () => new ReadableStream({ start: (c) => (slow = c).enqueue("old") }));
+const old = await streams.resumeExistingStream("regenerated");
+await streams.createNewResumableStream("regenerated", makeText("new"));
+assert.equal(await textOf(await streams.resumeExistingStream("regenerated")), "new");
+slow.close();
+assert.equal(await textOf(old), "old");
+
+// Any prefix works, and a part may be larger than an event. That needs a connection that lasts.
+const direct = createResumableStreamContext({ relay: process.argv[3], keyPrefix: "app:chat/{ü} #1/" });
+const large = "x" + "😀".repeat(80_000);
+await direct.createNewResumableStream("large", makeText(large));
+let copy = "";
+for await (const part of await direct.resumeExistingStream("large")) copy += part.toWellFormed();
+assert.ok(copy === large, "the large part has changed");
 
 // The answer goes on when its first reader leaves, or has never read.
 const left = await streams.createNewResumableStream("left", makeAnswer);
