@@ -26,6 +26,9 @@ func (d *demand) Follow(ctx context.Context, topic string, client netip.Addr, la
 	if source == nil {
 		return nil
 	}
+	if err := checkUpgraded(d.feeds.node, topic); err != nil {
+		return err
+	}
 	share := d.shareOf(source)
 	who, err := share.Take(client)
 	if err != nil {

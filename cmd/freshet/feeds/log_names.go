@@ -28,6 +28,15 @@ func (n topicNode) Sourced(topic, to string, status int) {
 	n.demandNode.Sourced(sse.LogName(topic), to, status)
 }
 
+// checkUpgraded refuses to pull a topic whose name an older owner would put into the template's URL
+// unescaped.
+func checkUpgraded(node feedsNode, topic string) error {
+	if n, ok := node.(interface{ RequireUpgraded(string) error }); ok && !sse.PlainTopic(topic) {
+		return n.RequireUpgraded("pulling a topic with characters other than A-Z a-z 0-9 . _ ~ - /")
+	}
+	return nil
+}
+
 // logSources passes the cluster's calls on with the names of topics.
 type logSources struct{ topics cluster.Sources }
 
