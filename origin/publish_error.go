@@ -25,7 +25,7 @@ var (
 // A PublishError says why publishing failed. It matches one of the errors above, and the error that caused it.
 type PublishError struct {
 	Topic  string
-	Number uint64 // of the event in a Stream, counted from 1; 0 = not in a Stream, or not about one event
+	Number uint64 // of the event in a Stream or Batcher, counted from 1; 0 = in neither, or not about one event
 	Status int    // of the relay's answer; 0 = there was no answer
 	Detail string // a sentence for people
 	Field  string // the invalid field: topic, id, event, key or data; "" = none of these
@@ -39,7 +39,10 @@ type PublishError struct {
 
 func (e *PublishError) Error() string {
 	var b strings.Builder
-	b.WriteString("publish to " + e.Topic)
+	b.WriteString("publish")
+	if e.Topic != "" {
+		b.WriteString(" to " + e.Topic)
+	}
 	if e.Number > 0 {
 		b.WriteString(": event " + strconv.FormatUint(e.Number, 10))
 	}

@@ -14,6 +14,7 @@ import (
 
 	"freshet/cmd/freshet/cli"
 	"freshet/origin"
+	"freshet/origin/charset"
 	"freshet/origin/sse"
 )
 
@@ -29,6 +30,10 @@ the events there. It prints the id of each event once it is committed, which mea
 have it where there are two. Events that come fast are committed many at a time, and the id is
 that of the last of them.
 
+With -batch the argument is a FILE instead (default: standard input) of JSON lines, or a JSON
+array, for any number of topics: {"topic":"quotes/ACME","key":"bid","data":10.5}. With -sse too,
+it has events with topic: fields. Input is UTF-8, or UTF-16 with a byte order mark.
+
 What fails on the way is tried again, at the next relay if there are several -url, and nothing is
 published twice.`,
 	Define: definePublish,
@@ -39,6 +44,7 @@ type publication struct {
 	relay    *cli.Relay
 	event    sse.Event // the fields that each event gets
 	sse      bool
+	batch    bool
 	patience time.Duration
 }
 
@@ -48,11 +54,20 @@ func definePublish(flags *flag.FlagSet) cli.Action {
 	flags.StringVar(&p.event.Key, "key", "", "the events' `KEY`")
 	flags.StringVar(&p.event.ID, "id", "", "the event's `ID`; repeated, it is the same event")
 	flags.BoolVar(&p.sse, "sse", false, "read standard input as Server-Sent Events, with their ids, types and keys")
+	flags.BoolVar(&p.batch, "batch", false, "read JSON lines that name their own topics, from a file or standard input")
 	flags.DurationVar(&p.patience, "patience", 30*time.Second, "give up when nothing could be committed for so long")
 	return p.run
 }
 
 func (p *publication) run(ctx context.Context, t *cli.Terminal, args []string) error {
+	switch {
+	case p.patience <= 0:
+		return cli.Misuse("-patience must be more than 0")
+	case p.batch:
+		return p.runBatch(ctx, t, args)
+	case len(args) == 0:
+		return cli.Misuse("needs a TOPIC, or -batch for items that name their own")
+	}
 	topic, data, err := cli.Topic(args)
 	switch {
 	case err != nil:
@@ -63,19 +78,12 @@ func (p *publication) run(ctx context.Context, t *cli.Terminal, args []string) e
 		return cli.Misuse("-sse reads everything from standard input, without DATA, -id, -event and -key")
 	case len(data) == 0 && p.event.ID != "":
 		return cli.Misuse("-id is for one event: give its DATA")
-	case p.patience <= 0:
-		return cli.Misuse("-patience must be more than 0")
 	}
-	relays, err := p.relay.URLs(t)
+	publisher, err := p.publisher(t)
 	if err != nil {
 		return err
 	}
-	client, err := p.relay.Client()
-	if err != nil {
-		return err
-	}
-	defer client.CloseIdleConnections()
-	publisher := &origin.Publisher{Relays: relays, Client: client, Token: p.relay.Token(t)}
+	defer publisher.Client.CloseIdleConnections()
 
 	if len(data) == 1 {
 		ctx, cancel := context.WithTimeoutCause(ctx, p.patience, p.stuck())
@@ -90,12 +98,49 @@ func (p *publication) run(ctx context.Context, t *cli.Terminal, args []string) e
 	if t.Keyboard {
 		t.Say("type events, one a line; Ctrl-D ends")
 	}
-	return p.stream(ctx, t, publisher.Stream(topic))
+	stream := publisher.Stream(topic)
+	stream.Acknowledged = func(_ uint64, id string) { fmt.Fprintln(t.Stdout, id) }
+	events := p.lines
+	if p.sse {
+		events = sseEvents
+	}
+	items := func(from io.Reader) iter.Seq2[origin.Item, error] { return asItems(events(from)) }
+	return p.pump(ctx, t, publishInput{"standard input", t.Stdin, items}, topicStream{stream, topic})
 }
 
-// stream publishes what standard input holds.
-func (p *publication) stream(ctx context.Context, t *cli.Terminal, stream *origin.Stream) error {
-	stream.Acknowledged = func(_ uint64, id string) { fmt.Fprintln(t.Stdout, id) }
+func (p *publication) publisher(t *cli.Terminal) (*origin.Publisher, error) {
+	relays, err := p.relay.URLs(t)
+	if err != nil {
+		return nil, err
+	}
+	client, err := p.relay.Client()
+	return &origin.Publisher{Relays: relays, Client: client, Token: p.relay.Token(t)}, err
+}
+
+// An itemSink is an origin.Batcher or a topicStream.
+type itemSink interface {
+	SendItem(context.Context, origin.Item) error
+	Acked() uint64
+	Flush(context.Context) error
+	Close(context.Context) error
+}
+
+// A topicStream publishes to one topic, and refuses events that are meant for another.
+type topicStream struct {
+	*origin.Stream
+	topic string
+}
+
+func (s topicStream) SendItem(ctx context.Context, it origin.Item) error {
+	if named := it.Event.Topic; named != "" && named != s.topic {
+		return fmt.Errorf("an event names the topic %q, not %q; use -batch -sse for several topics", named, s.topic)
+	}
+	_, err := s.Send(ctx, it.Event)
+	return err
+}
+
+// pump publishes all items of the input, and closes stream.
+func (p *publication) pump(ctx context.Context, t *cli.Terminal, from publishInput, stream itemSink) error {
 	shown := &progress{terminal: t, start: time.Now()}
 	ticker := time.NewTicker(progressInterval)
 	defer ticker.Stop()
@@ -103,7 +148,7 @@ func (p *publication) stream(ctx context.Context, t *cli.Terminal, stream *origi
 	// Reading cannot be interrupted: when the command is stopped, this goroutine is left
 	// behind in its Read, and ends with the process.
 	input := make(chan inputEvent)
-	go p.read(ctx, t.Stdin, input)
+	go p.read(ctx, from, input)
 
 	var failed error
 	for open := true; open && failed == nil; {
@@ -113,7 +158,7 @@ func (p *publication) stream(ctx context.Context, t *cli.Terminal, stream *origi
 				break
 			}
 			if failed = in.err; failed == nil {
-				failed = p.send(ctx, stream, in.event)
+				failed = p.send(ctx, stream, in.item)
 				shown.sent++
 			}
 		case <-ticker.C:
@@ -132,11 +177,10 @@ func (p *publication) stream(ctx context.Context, t *cli.Terminal, stream *origi
 }
 
 // send puts one event into the stream. It waits for room there, for patience at most.
-func (p *publication) send(ctx context.Context, stream *origin.Stream, e sse.Event) error {
+func (p *publication) send(ctx context.Context, stream itemSink, it origin.Item) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, p.patience, p.stuck())
 	defer cancel()
-	_, err := stream.Send(ctx, e)
-	return err
+	return stream.SendItem(ctx, it)
 }
 
 // stuck is the error after which the command gives up.
@@ -145,7 +189,7 @@ func (p *publication) stuck() error {
 }
 
 // settle waits until everything is committed. It gives up when nothing was for patience.
-func (p *publication) settle(stream *origin.Stream, shown *progress) error {
+func (p *publication) settle(stream itemSink, shown *progress) error {
 	acked, since := stream.Acked(), time.Now()
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), progressInterval)
@@ -166,22 +210,32 @@ func (p *publication) settle(stream *origin.Stream, shown *progress) error {
 	return stream.Close(ctx)
 }
 
-// inputEvent is one event of standard input, or why there are no more.
+// inputEvent is one item of the input, or why there are no more.
 type inputEvent struct {
-	event sse.Event
-	err   error
+	item origin.Item
+	err  error
 }
 
-// read sends the events of standard input until it ends or ctx does, and closes input.
-func (p *publication) read(ctx context.Context, from io.Reader, input chan<- inputEvent) {
+// A publishInput is a file and its format.
+type publishInput struct {
+	name  string
+	text  io.Reader
+	items func(io.Reader) iter.Seq2[origin.Item, error]
+}
+
+// read sends the items of a file until it ends or ctx does, and closes input.
+func (p *publication) read(ctx context.Context, from publishInput, input chan<- inputEvent) {
 	defer close(input)
-	events := p.lines
-	if p.sse {
-		events = sseEvents
-	}
-	for e, err := range events(from) {
+	number := 0
+	for e, err := range from.items(charset.Detect(from.text)) {
+		if number++; p.batch {
+			err = checkItem(number, e, err)
+		}
+		if _, ok := errors.AsType[*charset.InvalidError](err); ok {
+			err = fmt.Errorf("%w; convert it to UTF-8, for example with iconv", err)
+		}
 		if err != nil {
-			err = fmt.Errorf("standard input: %w", err)
+			err = fmt.Errorf("%s: %w", from.name, err)
 		}
 		select {
 		case input <- inputEvent{e, err}:
@@ -191,11 +245,25 @@ func (p *publication) read(ctx context.Context, from io.Reader, input chan<- inp
 	}
 }
 
+// asItems yields each event as an item for the topic that it names.
+func asItems(events iter.Seq2[sse.Event, error]) iter.Seq2[origin.Item, error] {
+	return func(yield func(origin.Item, error) bool) {
+		for e, err := range events {
+			if !yield(origin.Item{Topics: []string{e.Topic}, Event: e}, err) {
+				return
+			}
+		}
+	}
+}
+
 // lines yields an event for each line, and at last an error if there is one.
 func (p *publication) lines(from io.Reader) iter.Seq2[sse.Event, error] {
 	return func(yield func(sse.Event, error) bool) {
 		scanner := bufio.NewScanner(from)
 		scanner.Buffer(nil, maxEvent)
+		scanner.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+			return bufio.ScanLines(data, atEOF && scanner.Err() == nil) // not a line that an error has cut
+		})
 		number := 1
 		for ; scanner.Scan(); number++ {
 			e := p.event
@@ -219,13 +287,18 @@ func sseEvents(from io.Reader) iter.Seq2[sse.Event, error] {
 	return func(yield func(sse.Event, error) bool) {
 		reader := sse.NewReader(from)
 		reader.MaxEvent = maxEvent
+		empty := true
 		for e, err := range reader.All() {
+			empty = false
 			if errors.Is(err, io.ErrUnexpectedEOF) {
 				err = errors.New("ended within an event, which was not published")
 			}
 			if !e.Control() && !yield(e, err) {
 				return
 			}
+		}
+		if empty && reader.Ignored() > 0 {
+			yield(sse.Event{}, errors.New(`is not an event stream: it has no "data:" line; leave out -sse`))
 		}
 	}
 }
