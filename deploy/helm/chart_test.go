@@ -99,6 +99,12 @@ func TestChartRefuses(t *testing.T) {
 // render installs the chart as "relay", and returns its objects by kind and name.
 func render(t *testing.T, values string) (map[string]runtime.Object, error) {
 	t.Helper()
+	return renderOver(t, nil, values)
+}
+
+// renderOver is render as an upgrade, if anything is installed.
+func renderOver(t *testing.T, installed installation, values string) (installation, error) {
+	t.Helper()
 	chart, err := loader.Load("freshet")
 	if err != nil {
 		t.Fatal(err)
@@ -107,11 +113,11 @@ func render(t *testing.T, values string) (map[string]runtime.Object, error) {
 	if err := yaml.UnmarshalStrict([]byte(values), &chosen); err != nil {
 		t.Fatal(err)
 	}
-	all, err := util.ToRenderValues(chart, chosen, common.ReleaseOptions{Name: "relay", Namespace: "events", IsInstall: true}, common.DefaultCapabilities)
+	all, err := util.ToRenderValues(chart, chosen, common.ReleaseOptions{Name: "relay", Namespace: "events", IsInstall: installed == nil, IsUpgrade: installed != nil}, common.DefaultCapabilities)
 	if err != nil {
 		return nil, err
 	}
-	files, err := engine.Render(chart, all)
+	files, err := engine.RenderWithClientProvider(chart, all, installed)
 	if err != nil {
 		return nil, err
 	}

@@ -3,8 +3,10 @@ package monitoring
 import (
 	"encoding/json"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"freshet/deploy/internal/stage"
 )
@@ -35,5 +37,22 @@ func dashboardHasData(t *testing.T, p prometheus) {
 	}
 	if queries < 20 {
 		t.Errorf("the dashboard has %d queries", queries)
+	}
+}
+
+// Prometheus scrapes once a minute by default, and a rate should span four scrapes. Grafana's
+// $__rate_interval does not help: it assumes 15 s unless the data source says otherwise.
+func TestRangesSpanDefaultScrapes(t *testing.T) {
+	for _, file := range []string{"dashboard.json", "alerts.yaml"} {
+		text, err := os.ReadFile(file)
+		ranges := regexp.MustCompile(`\[(\d+[smh])\]`).FindAllSubmatch(text, -1)
+		if len(ranges) == 0 {
+			t.Fatalf("%s has no ranges: %v", file, err)
+		}
+		for _, match := range ranges {
+			if span, _ := time.ParseDuration(string(match[1])); span < 4*time.Minute {
+				t.Errorf("%s has the range %s", file, match[0])
+			}
+		}
 	}
 }

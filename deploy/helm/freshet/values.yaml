@@ -11,6 +11,7 @@ image:
 secret: freshet
 
 # freshet.yaml, as "freshet config" prints it. The chart sets the addresses, the certificate and how relays find one another.
+# Unless you set cluster.label, a fresh install gets NAMESPACE/RELEASE and an upgrade keeps its label.
 # A change restarts the relays, one after another.
 config:
   drain: 30s        # the pods' grace period follows from these two
@@ -28,7 +29,8 @@ history:
   storageClass: ""  # the default one
 
 service:
-  type: LoadBalancer
+  type: ""          # "": as installed; at first LoadBalancer, or ClusterIP with httpRoute
+  udp: auto         # true, false: the port for HTTP/3, with tls. auto: unless config.listen.http3 is off; an installed one stays
   annotations: {}
 
 # For a gateway that ends TLS before the relays. Name the gateway's network in config.listen.proxies.

@@ -28,6 +28,14 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- $own := dict
   "listen" (dict "plain" ":8080" "admin" ":8081")
   "cluster" (dict "join" (list (include "freshet.peers" .))) }}
+{{- $chosen := .Values.config.cluster | default dict }}
+{{- if not (hasKey $chosen "advertise") }}
+{{- $_ := set $own.cluster "advertise" "${POD_IP:-}" }}
+{{- end }}
+{{- $label := include "freshet.clusterLabel" . }}
+{{- if and $label (not (hasKey $chosen "label")) }}
+{{- $_ := set $own.cluster "label" $label }}
+{{- end }}
 {{- if .Values.tls }}
 {{- $_ := set $own.listen "public" ":443" }}
 {{- $_ := set $own "tls" (dict "cert" "/etc/freshet-tls/tls.crt" "key" "/etc/freshet-tls/tls.key") }}

@@ -7,15 +7,18 @@ metadata:
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.service.type }}
-  {{- if ne .Values.service.type "ClusterIP" }}
+  {{- $type := include "freshet.serviceType" . }}
+  type: {{ $type }}
+  {{- if ne $type "ClusterIP" }}
   externalTrafficPolicy: Local # otherwise all viewers seem to have the address of a node, and share one client's limits
   {{- end }}
   selector: {{- include "freshet.selector" . | nindent 4 }}
   ports:
     {{- if .Values.tls }}
     - {name: https, port: 443, targetPort: https}
+    {{- if include "freshet.serviceUDP" . }}
     - {name: http3, port: 443, targetPort: http3, protocol: UDP}
+    {{- end }}
     {{- else }}
     - {name: http, port: 80, targetPort: http}
     {{- end }}

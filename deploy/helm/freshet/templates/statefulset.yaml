@@ -48,6 +48,8 @@ spec:
         - name: relay
           image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          env:
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
           envFrom:
             - secretRef: {name: {{ .Values.secret }}}
           ports:
