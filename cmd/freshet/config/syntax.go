@@ -23,6 +23,8 @@ var syntaxHints = []struct {
 	{re(`expected`), re(`[\[,]\s*!`), "an unquoted ! begins a YAML tag: put the value in quotes"},
 	{re(`cannot start any token`), re("([\\[,]|[:-]\\s)\\s*[@%`]"), "a value that begins with @, % or ` needs quotes"},
 	{re(`escape character|hexdecimal`), re(`""`), `a backslash in double quotes begins an escape: use single quotes, like 'C:\keys'`},
+	{re(`cannot start any token`), re("^```"), "remove the Markdown code fence"},
+	{re(`expected|mapping values`), re(`(^ *|:)\x{A0}`), "a no-break space, as copied from a web page: use a plain space"},
 	{re(`UTF-8`), re(`\x{FFFD}`), "the file is not UTF-8: save it as UTF-8"},
 	{re(`expected ':'`), re(`^\s*\w+[:=]\S`), "write KEY: VALUE, with a space after the colon"},
 }

@@ -11,6 +11,8 @@ func TestSyntaxErrorsNameTheCause(t *testing.T) {
 	for file, want := range map[string]string{
 		"listen:\n\tplain: off\n":                           ":2: not YAML: a tab",
 		"listen:\n  plain: off\n\tadmin: off\n":             ":3: not YAML: a tab",
+		"```yaml\nretry: 1s\n```\n":                         ":1: not YAML: remove the Markdown",
+		"retry: 1s\nstall:\u00a05s\ndrain: 1s\n":            ":2: not YAML: a no-break space",
 		"cors: {origins: [*]}":                              ":1: not YAML: an unquoted *",
 		"# a: *\ncors:\n  origins:\n    - *.example.com\n":  ":4: not YAML: an unquoted *",
 		"publish:\n  tokens: [${X}]\n":                      ":2: not YAML: ${...}",
