@@ -15,6 +15,7 @@ PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 # Concurrent packages whose tests are quick under the race detector.
 QUICK := ./ringbuf ./relay/access ./relay/audience ./relay/clients ./relay/push ./relay/topic ./relay/internal/... ./cluster/history ./cmd/freshet/feeds
 
+APIDIFF     := golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 NATS        := github.com/nats-io/natscli/nats@v0.5.1
 NATS_MODULE := github.com/nats-io/nats-server/v2@v2.15.3
@@ -116,7 +117,7 @@ lint: .ci/node_modules/.package-lock.json ## gofmt, vet, staticcheck, ESLint, ts
 	else echo "$$out"; exit 1; fi
 
 .PHONY: tools
-tools: .ci/node_modules/.package-lock.json $(BIN)/nfpm $(BIN)/h2spec $(BIN)/nats $(BIN)/nats-server-current $(BIN)/servers/.unpacked $(CLIENTS)/node_modules/.package-lock.json
+tools: .ci/node_modules/.package-lock.json $(BIN)/nfpm $(BIN)/apidiff $(BIN)/h2spec $(BIN)/nats $(BIN)/nats-server-current $(BIN)/servers/.unpacked $(CLIENTS)/node_modules/.package-lock.json
 
 # Quiet where everything is there; else as root, or through sudo.
 .PHONY: packages
@@ -137,6 +138,9 @@ $(BIN)/h2spec: .ci/h2spec/go.mod
 
 $(BIN)/nfpm:
 	@GOBIN=$(BIN) CGO_ENABLED=0 go install -trimpath $(NFPM)
+
+$(BIN)/apidiff:
+	@GOBIN=$(BIN) go install $(APIDIFF)
 
 $(BIN)/nats:
 	@GOBIN=$(BIN) go install $(NATS)
