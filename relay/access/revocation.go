@@ -3,6 +3,7 @@ package access
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 )
@@ -65,7 +66,7 @@ func (a *Authorizer) Revoke(r Revocation) error {
 	if _, known := rs.all[m]; !known && len(rs.all) >= mostRevocations {
 		return fmt.Errorf("the limit of %d revocations is reached until one expires; change the key that signs the tokens instead", mostRevocations)
 	}
-	rs.add(m, revocation{uint32(now.Unix()), uint32(r.Until.Unix())})
+	rs.add(m, revocation{uint32(now.Unix()), uint32(min(r.Until.Unix(), math.MaxUint32))})
 	return nil
 }
 
