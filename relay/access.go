@@ -2,17 +2,13 @@ package relay
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
 	"strings"
-	"time"
 
-	"freshet/origin/sse"
 	"freshet/relay/access"
-	"freshet/relay/topic"
 )
 
 // newAuthorizer returns the Authorizer for Config.Access, with the relay's limits.
@@ -73,29 +69,6 @@ func problemOf(v *access.Verdict) *Problem {
 	p := newProblem(status, "%s", v.Detail)
 	p.Limit = v.Setting
 	return p
-}
-
-// refuseReader answers a client that may not read, or not yet.
-//
-// Browsers delete an expired cookie, so a client can come back before its page has a new login. Any status but 200
-// would stop its EventSource for ever (WHATWG HTML, section 9.2.2). So it gets a stream with freshet.auth, and is asked
-// to come again.
-func (r *Relay) refuseReader(a *arrival, t *wanted) {
-	v := t.verdict.Load()
-	switch {
-	case v.Answer == access.Later:
-		r.turnAway(a.w, a.client, problemOf(v))
-	case v.Answer == access.NotLoggedIn && a.client.stream && a.lastID != "" && !t.from.Quiet:
-		r.metrics.joined(joinedExpired)
-		streamHeaders(a.w.Header(), false)
-		a.w.WriteHeader(http.StatusOK)
-		retry := (10*time.Second + rand.N(20*time.Second)).Truncate(time.Millisecond)
-		_, _ = a.w.Write(topic.AppendExpired(sse.AppendRetry(nil, retry), a.lastID))
-	default:
-		p := problemOf(v)
-		p.Topic = a.nameOf(t)
-		r.refuseSubscriber(a.w, p)
-	}
 }
 
 // localHost reports whether host, as in http.Request.Host, is an IP address or localhost (RFC 6761, section 6.3).

@@ -16,6 +16,8 @@ type admission struct {
 	// static after construction
 	subscribers *clients.Quota
 	publishes   *clients.Quota // without a limit for each client, since publishers have tokens
+	filters     *clients.Quota // memory of key filters: one topic.FilterUnit for each possible subscriber
+	pages       *clients.Quota // memory of unsent pages, in units of pageUnit
 	crowd       crowd
 
 	someLeft    push.Signal  // woken after a subscriber left
@@ -26,6 +28,8 @@ func newAdmission(c *Config, connections *clients.Quota) *admission {
 	a := &admission{
 		subscribers: clients.NewQuota(c.Limits.Subscribers, c.Limits.AddressShare),
 		publishes:   clients.NewQuota(c.Limits.Publishes, 1),
+		filters:     clients.NewQuota(c.Limits.Subscribers, c.Limits.AddressShare),
+		pages:       clients.NewQuota(pageUnits(&c.Limits), c.Limits.AddressShare),
 		crowd:       crowd{proxies: c.Proxies, log: c.Log},
 		someLeft:    make(push.Signal, 1),
 	}
@@ -36,6 +40,8 @@ func newAdmission(c *Config, connections *clients.Quota) *admission {
 // resize changes the limits. connections has the new ones already.
 func (a *admission) resize(l *Limits, connections *clients.Quota) {
 	a.subscribers.Resize(l.Subscribers, l.AddressShare)
+	a.filters.Resize(l.Subscribers, l.AddressShare)
+	a.pages.Resize(pageUnits(l), l.AddressShare)
 	a.publishes.Resize(l.Publishes, 1)
 	from := min(100, max(2, min(a.subscribers.Each(), connections.Each())/2))
 	if l.AddressShare == 1 {

@@ -29,7 +29,7 @@ func (r *Relay) invite(next http.Handler) http.Handler {
 
 // gainsByHTTP3 reports whether the client's stream broke, and the relay can afford one over HTTP/3.
 func (r *Relay) gainsByHTTP3(req *http.Request) bool {
-	return lastEventID(req.Header, req.URL.Query()) != "" && !r.headroom.isShort(time.Now())
+	return lastEventID(req.Header, req.URL.RawQuery) != "" && !r.headroom.isShort(time.Now())
 }
 
 // http3Port returns the UDP port for a client that has used this https host. The port there can differ from the

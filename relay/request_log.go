@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
 
@@ -158,6 +159,13 @@ func (b *recordedBody) Next(most int) (p []byte, end bool) {
 }
 
 func (b *recordedBody) WantsReconnect() bool { return push.WantsReconnect(b.Body) }
+
+func (b *recordedBody) WakeFilter() *fanout.Filter {
+	if f, ok := b.Body.(interface{ WakeFilter() *fanout.Filter }); ok {
+		return f.WakeFilter()
+	}
+	return nil
+}
 
 func (b *recordedBody) Describe() (client, topic string) {
 	if d, ok := b.Body.(interface{ Describe() (client, topic string) }); ok {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -75,7 +74,7 @@ type reading struct {
 	log      *revision
 	cursor   ringbuf.Cursor // where the log continues after the text
 
-	text atomic.Pointer[[]byte] // the events as a stream has them; nil = it is not read yet, or another text needed its memory
+	text atomic.Pointer[archiveText] // nil = it is not read yet, or another text needed its memory
 }
 
 // consult returns a reading of a topic for a client. Other clients can share it. When the answer has come, it wakes the
@@ -83,7 +82,7 @@ type reading struct {
 func (as *archives) consult(t *topic, client netip.Addr) *reading {
 	as.mu.Lock()
 	defer as.mu.Unlock()
-	if r := as.newest[t.name]; r != nil && (!r.answered.Load() || r.err != nil || r.joinsLog()) {
+	if r := as.newest[t.name]; r != nil && r.topic == t && (!r.answered.Load() || r.err != nil || r.joinsLog()) {
 		r.users++
 		return r
 	}
@@ -132,24 +131,24 @@ func (as *archives) leave(r *reading) {
 // hold keeps the text of a reading. If all texts take too much memory, it frees the oldest ones. Streams that have sent
 // only a part of such a text end, and their clients come back for the rest. So a slow client does not keep others from
 // reading.
-func (as *archives) hold(r *reading, text []byte) error {
+func (as *archives) hold(r *reading, text *archiveText) error {
 	as.mu.Lock()
 	defer as.mu.Unlock()
-	if cap(text) > as.most {
+	if text.size() > as.most {
 		return errArchiveMemory
 	}
-	for as.bytes+cap(text) > as.most {
+	for as.bytes+text.size() > as.most {
 		as.free(as.held[0])
 	}
-	as.held, as.bytes = append(as.held, r), as.bytes+cap(text)
-	r.text.Store(&text)
+	as.held, as.bytes = append(as.held, r), as.bytes+text.size()
+	r.text.Store(text)
 	return nil
 }
 
 // free frees the memory of a text, if there is one. The caller holds mu.
 func (as *archives) free(r *reading) {
 	if text := r.text.Swap(nil); text != nil {
-		as.bytes -= cap(*text)
+		as.bytes -= text.size()
 		as.held = slices.DeleteFunc(as.held, func(other *reading) bool { return other == r })
 	}
 }
@@ -190,10 +189,10 @@ func (as *archives) read(r *reading) error {
 	if err != nil {
 		return err
 	}
-	if n := len(events); before == "" && n > 0 {
-		r.continueAfter(ctx, events[n-1].ID)
+	text, err := newArchiveText(events, both)
+	if n := len(events); err == nil && before == "" && n > 0 && !r.continueAfter(ctx, events[n-1].ID) && len(text.index) > 0 {
+		err = r.joinByBody(text)
 	}
-	text, err := archiveText(events, both)
 	if err != nil {
 		return err
 	}
@@ -203,15 +202,16 @@ func (as *archives) read(r *reading) error {
 
 // continueAfter finds the place of the last event of the text in the log. That event may still be on its way here from
 // another relay.
-func (r *reading) continueAfter(ctx context.Context, id string) {
+func (r *reading) continueAfter(ctx context.Context, id string) (known bool) {
 	type place struct {
 		log    *revision
 		cursor ringbuf.Cursor
+		known  bool
 	}
-	found, unknown := make(chan place, 1), place{r.log, r.cursor}
+	found, unknown := make(chan place, 1), place{r.log, r.cursor, false}
 	r.topic.set.config.Logs.Resume(r.topic.logName(), id, func(route ringbuf.Route) {
 		if route.Found == ringbuf.Known {
-			found <- place{r.topic.log.Load(), ringbuf.CursorAfter(route.After)}
+			found <- place{r.topic.log.Load(), ringbuf.CursorAfter(route.After), true}
 		} else {
 			found <- unknown
 		}
@@ -219,7 +219,9 @@ func (r *reading) continueAfter(ctx context.Context, id string) {
 	select {
 	case at := <-found:
 		r.log, r.cursor = at.log, at.cursor
+		return at.known
 	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -250,138 +252,22 @@ func junction(ring *ringbuf.Ring) (at ringbuf.Cursor, before string, both []stri
 	}
 }
 
-// archiveText returns the events as a stream has them. It returns an error if one of the ids in both is missing.
-func archiveText(events []sse.Event, both []string) ([]byte, error) {
-	size := 0
-	for i := range events {
-		size += len(events[i].Data) + 100
-	}
-	text := make([]byte, 0, size)
-	for _, e := range events {
-		if len(both) > 0 && e.ID == both[0] {
-			both = both[1:]
+// joinByBody continues after the last event of the text in a log that has the archive's events
+// under positions instead of their ids. It returns an error if the place is ambiguous.
+func (r *reading) joinByBody(text *archiveText) error {
+	last := text.event(len(text.index) - 1).Body
+	bodies, matches := map[string]bool{}, 0
+	for c, head := r.cursor, r.log.ring.Latest(); c.Seq() < head.Seq(); {
+		if e, _, ok := r.log.ring.Step(&c); ok {
+			if bodies[string(e.Body)] = true; bytes.Equal(e.Body, last) {
+				r.cursor, matches = c, matches+1
+			}
 		}
-		if e.ID == "" || strings.HasPrefix(e.Type, sse.ReservedPrefix) {
-			continue
+	}
+	for i := 0; i < len(text.index) && matches != 1; i++ {
+		if bodies[string(text.event(i).Body)] {
+			return errArchiveDiffers
 		}
-		e.Topic = ""
-		text, _ = e.Append(text) // ignore invalid events: the log never had them
 	}
-	if len(both) > 0 {
-		return nil, errArchiveDiffers
-	}
-	return text, nil
-}
-
-// An earlier says how far a stream has sent the text of a reading. The log comes after it.
-type earlier struct {
-	*reading
-	from int    // offset of the rest in the text
-	over bool   // there is no rest
-	id   string // brings the client back to its place
-}
-
-// nextID returns the id of the next event.
-func (e *earlier) nextID() string {
-	text := e.text.Load()
-	if text == nil {
-		return e.id
-	}
-	rest := (*text)[e.from:]
-	return lastID(rest[:bytes.Index(rest, []byte("\n\n"))+2])
-}
-
-// firstPlace is the last id of a client that has asked for a topic from its first event, and has seen none.
-var firstPlace = ringbuf.Place{}.String()
-
-// fromFirst reports whether the client wants the topic from its first event.
-func (from Start) fromFirst() bool {
-	return from.After == "" && from.From == FromStart || from.After == firstPlace
-}
-
-// withEarlier returns the beginning for a client that can get events from before the log.
-func (b *beginning) withEarlier(r *reading, from Start) *beginning {
-	next := *b
-	joins := r.err == nil && r.joinsLog()
-	var text []byte
-	if p := r.text.Load(); joins && p != nil {
-		text = *p
-	}
-	if from.fromFirst() {
-		next.earlier = &earlier{reading: r, id: firstPlace}
-		switch {
-		case !joins:
-			next.gap = gapUnknown // nobody knows which events there were
-		case r.whole && (len(text) > 0 || r.cursor.Seq() == 0): // else the log has lost events that the archive never had
-			next.gap = ""
-		default:
-			next.gap = gapEvicted
-		}
-		if next.gap != "" && (len(text) == 0 || r.log.ring.HasKeys()) {
-			next.earlier.over = true // after the gap come the state, if there is one, and the log
-			return &next
-		}
-	} else {
-		line := "\nid: " + from.After + "\n\n"
-		i := bytes.Index(text, []byte(line))
-		if i < 0 {
-			return b
-		}
-		next.earlier, next.gap = &earlier{reading: r, from: i + len(line), id: from.After}, ""
-	}
-	next.earlier.over = next.earlier.from == len(text)
-	next.log, next.cursor = r.log, r.cursor
-	return &next
-}
-
-// sendEarlier makes the stream send events from before the log, and then continue at the cursor.
-func (s *Subscriber) sendEarlier(e *earlier) {
-	if e.over {
-		s.topic.set.archives.leave(e.reading)
-		return
-	}
-	x := s.getExtra()
-	x.earlier = e
-	s.setExtra(x)
-}
-
-// readEarlier makes the next events from before the log private text: as many as fit, but at least one.
-func (s *Subscriber) readEarlier(max int) {
-	e := s.extra.earlier
-	text := e.text.Load()
-	if text == nil {
-		s.endFor(eventLost)
-		return
-	}
-	rest := (*text)[e.from:]
-	end, events := 0, 0
-	for end < len(rest) {
-		n := bytes.Index(rest[end:], []byte("\n\n")) + 2
-		if end > 0 && end+n > max {
-			break
-		}
-		end += n
-		events++
-	}
-	s.setPrivate(bytes.Clone(rest[:end]))
-	s.count(events, 0)
-	if e.from, e.id = e.from+end, lastID(rest[:end]); end == len(rest) {
-		s.leaveEarlier()
-	}
-}
-
-// leaveEarlier drops the unsent events from before the log.
-func (s *Subscriber) leaveEarlier() {
-	if x := s.getExtra(); x.earlier != nil {
-		s.topic.set.archives.leave(x.earlier.reading)
-		x.earlier = nil
-		s.setExtra(x)
-	}
-}
-
-func (s *Subscriber) hasEarlier() bool { return s.extra != nil && s.extra.earlier != nil }
-
-// lastID returns the id of the last event in a text.
-func lastID(text []byte) string {
-	return string(text[bytes.LastIndex(text, []byte("\nid: "))+len("\nid: ") : len(text)-len("\n\n")])
+	return nil
 }

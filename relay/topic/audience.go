@@ -4,14 +4,17 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
+	"freshet/ringbuf"
 )
 
 // An audience has a topic's subscribers, and wakes them when there is something new. A wake-up carries no data: each
 // subscriber reads from its own place to the head of the log.
 type audience struct {
-	waiting push.Wakers                  // subscribers whose stream has not begun
-	source  atomic.Pointer[sourceStatus] // nil = it was never down
+	waiting  push.Wakers                  // subscribers whose stream has not begun
+	source   atomic.Pointer[sourceStatus] // nil = it was never down
+	filtered atomic.Int32                 // readers with a key filter
 
 	// mu guards what follows. Fanout.Wake is called with it held.
 	mu      sync.Mutex
@@ -19,6 +22,8 @@ type audience struct {
 	paces   []*pace
 	present int        // number of subscribers, including those whose stream has not begun
 	follow  *following // nil = the topic's upstream is not followed
+	woken   uint64     // sequence of the newest event for which streams were woken
+	wokenIn uint16     // its revision
 }
 
 // An engineFanout wakes the streams that one engine serves, at one pace.
@@ -54,15 +59,19 @@ func (a *audience) wake() {
 	a.waiting.Wake()
 }
 
-// grew is called when the log has grown. It wakes all subscribers without a pace, and the others when their pace allows
-// it.
-func (a *audience) grew() {
+// grew is called when the log has grown. It wakes the subscribers that select a new event: at once,
+// or when their pace allows it.
+func (t *topic) grew() {
+	a := &t.audience
 	a.mu.Lock()
+	log, head := t.log.Load(), t.visible.Load()
+	byKey := a.filtered.Load() > 0 && log.number == a.wokenIn && a.woken < head && head-a.woken <= mostKeyWakes
 	for _, f := range a.fanouts {
-		if f.pace == nil {
+		if f.pace == nil && !(byKey && wakeKeys(f.Fanout, log.ring, a.woken, head)) {
 			f.Wake()
 		}
 	}
+	a.woken, a.wokenIn = head, log.number
 	for _, p := range a.paces {
 		p.schedule()
 	}
@@ -74,4 +83,21 @@ func (a *audience) size() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.present
+}
+
+// mostKeyWakes is the largest batch of events for which waking by key is cheaper than waking all.
+const mostKeyWakes = 1024
+
+// wakeKeys wakes the streams that select an event in (after, head]. It returns false if all streams
+// must be woken instead.
+func wakeKeys(f push.Fanout, ring *ringbuf.Ring, after, head uint64) bool {
+	for c := ringbuf.CursorAfter(after); c.Seq() < head; {
+		e, _, ok := ring.Step(&c)
+		if !ok || ringbuf.IsControl(e.Body) {
+			return false
+		}
+		key, _ := ringbuf.KeyOf(e.Body)
+		fanout.WakeKey(f, key)
+	}
+	return true
 }

@@ -11,25 +11,30 @@ import (
 type beginning struct {
 	log     *revision
 	cursor  ringbuf.Cursor
-	catchup *catchup  // nil = none
-	earlier *earlier  // events from before the log, which are sent first; nil = none
-	gap     gapReason // why events are missing before it; "" = none are missing
+	catchup *catchup         // nil = none
+	archive *archiveProgress // events from before the log, which are sent first; nil = none
+	gap     gapReason        // why events are missing before it; "" = none are missing
 }
 
 // findBeginning finds the place where a client begins, and stores it in at, unless at was set meanwhile. If it must ask
 // Config.Logs what an id means, it calls found after it has set at.
-func (t *topic) findBeginning(from Start, at *atomic.Pointer[beginning], found func()) {
+func (t *topic) findBeginning(from Start, sel selector, at *atomic.Pointer[beginning], found func()) {
 	var b beginning
 	switch {
-	case from.From == FromUnknown:
+	case from.From == FromUnknown, from.After == firstPlace && from.digest != 0:
 		b = t.beginUnknown()
 	case from.After == "":
-		if b = t.beginAt(from.in); from.From == FromStart && b.cursor.Seq() > 0 {
+		b = t.beginAt(func(ring *ringbuf.Ring) ringbuf.Cursor { return from.in(ring, sel) })
+		if from.From == FromStart && b.cursor.Seq() > sel.skipOthers(b.log.ring, ringbuf.Cursor{}).Seq() {
 			b.gap = gapEvicted
 		}
 	default:
 		b.log = t.log.Load()
 		place, known := b.log.ring.Find(from.After)
+		if at, ok := t.bridge(b.log.ring, from, sel, known); ok {
+			b.cursor = at
+			break
+		}
 		// An origin's id can stand for different places in different branches of the log. A position cannot.
 		if known == ringbuf.Known && b.log.ring.Before(place).String() == from.After {
 			b.resume(t, place, known)
@@ -95,7 +100,7 @@ func (b *beginning) follow(t *topic, r ringbuf.Route) {
 		return
 	}
 	if b.catchup = catchupOf(r); b.catchup != nil {
-		t.catchups.expect()
+		t.catchups.Add(1)
 	}
 	if r.Vanished {
 		b.gap = gapUnknown
@@ -105,11 +110,69 @@ func (b *beginning) follow(t *topic, r ringbuf.Route) {
 // discard is called when the stream has begun, or will not begin.
 func (b *beginning) discard(t *topic) {
 	if b.catchup != nil {
-		t.catchups.unexpect()
+		t.catchups.Add(-1)
 	}
 }
 
 // isAtEnd reports whether the client has seen all of an ended topic.
 func (b *beginning) isAtEnd(from Start) bool {
-	return from.hasAll() && b.gap == "" && b.log.ring.Lag(b.cursor) == 0
+	return from.hasAll() && b.gap == "" && (b.archive == nil || b.archive.over) && b.log.ring.Lag(b.cursor) == 0
+}
+
+// bridge returns the place of a client that needs no gap, though events after its id may be evicted.
+func (t *topic) bridge(ring *ringbuf.Ring, from Start, sel selector, found ringbuf.Found) (ringbuf.Cursor, bool) {
+	switch {
+	case from.offset != stateOffset{} && ring.HasKeys(): // the state will be extended
+		return ring.Locate(from.After)
+	case found == ringbuf.Known:
+		return ringbuf.Cursor{}, false
+	}
+	return sel.bridge(ring, from.After, t.catchups.linearAfter.Load())
+}
+
+// findDigest replaces a gap by the place after the client's last event, if the log has that event
+// under another position: it was read from the origin again.
+func (b *beginning) findDigest(from Start) {
+	for c, head := b.log.ring.Oldest(), b.log.ring.Latest(); c.Seq() < head.Seq(); {
+		if e, _, ok := b.log.ring.Step(&c); ok && e.OwnID && from.isAfter(e.ID) {
+			b.cursor, b.gap = c, ""
+			return
+		}
+	}
+}
+
+// enter moves a new reader to its beginning.
+func (r *reader) enter(b *beginning, from Start) {
+	s, t := r.sub, r.sub.topic
+	s.cursor, s.revision, r.ring = b.cursor, b.log.number, b.log.ring
+	r.archived = t.set.config.Archive != nil && t.set.config.Archive.Has(t.name)
+	r.setCatchup(b.catchup)
+	b.discard(t)
+	if from.Quiet {
+		s.flags |= quiet
+	}
+	switch {
+	case r.ring.Lag(s.cursor) == 0 || b.catchup != nil:
+	case from.From == FromOldest || from.From == FromLast || from.From == FromSince:
+		r.unread = unreadKept
+	default:
+		r.unread = unreadNext
+	}
+	if from.wantsState() {
+		if r.oweState(); from.offset != (stateOffset{}) && r.place() == from.After {
+			r.state.offset, r.state.begun, r.state.partial = from.offset, true, from.Quiet && r.state.partial
+		}
+	}
+	_, err := ringbuf.ParsePlace(from.After)
+	r.atOriginID = from.After != "" && err != nil && !r.merged
+	if r.archive = b.archive; r.archive != nil && r.merged && from.After != "" && err != nil {
+		r.archive.id = digestOf([]byte(from.After)).at(ringbuf.Position{})
+	}
+	r.last = []byte(r.openingID(from, b.gap != ""))
+	if r.archive != nil && r.archive.over {
+		r.leaveArchive()
+	}
+	if b.gap != "" {
+		r.recoverFromGap(from.After, b.gap)
+	}
 }

@@ -1,7 +1,6 @@
 package topic
 
 import (
-	"bytes"
 	"encoding/json"
 	"time"
 
@@ -16,11 +15,11 @@ import (
 // first event, or during a replay, knows where to continue. The block has a type and a data line, since many clients
 // ignore an id without them, or report a block without data. A quiet client gets neither.
 func AppendOpening(dst []byte, retry time.Duration, id string, quiet bool) []byte {
-	dst = sse.AppendRetry(dst, retry)
-	if quiet {
-		return append(sse.AppendID(dst, id), '\n')
+	it := Item{Kind: ItemOpen, ID: []byte(id), Retry: retry}
+	if !quiet {
+		it.Type = sse.TypeOpen
 	}
-	return appendControl(dst, sse.TypeOpen, nil, id)
+	return sseEncoder{}.Append(dst, &it)
 }
 
 // controlLine is in the text of several events if one of them, but not the first, is a control event.
@@ -29,7 +28,7 @@ var controlLine = []byte("\nevent: " + sse.ReservedPrefix)
 // isControl reports whether the next event in a ring is a control event: a gap of the topic's origin.
 func isControl(r *ringbuf.Ring, at ringbuf.Cursor) bool {
 	e, _, ok := r.Step(&at)
-	return ok && bytes.HasPrefix(e.Wire, controlLine[1:])
+	return ok && ringbuf.IsControl(e.Body)
 }
 
 // gap is the data of a freshet.gap.
@@ -56,11 +55,6 @@ func gapReasonOf(f ringbuf.Found) gapReason {
 	return gapUnknown
 }
 
-// appendGap appends the block which says that events are missing here. id is the position before the next event.
-func appendGap(dst []byte, g gap, id string) []byte {
-	return appendControl(dst, sse.TypeGap, mustJSON(g), id)
-}
-
 // OriginGap returns an event which says that a topic's origin has lost events. lastEventID is the origin's id of the
 // event before the gap, and oldestID that of the event after it, if they are known.
 func (s *Set) OriginGap(topic, lastEventID, oldestID string) sse.Event {
@@ -68,15 +62,10 @@ func (s *Set) OriginGap(topic, lastEventID, oldestID string) sse.Event {
 	return sse.Event{Type: sse.TypeGap, Data: mustJSON(gap{Topic: topic, LastEventID: lastEventID, OldestID: oldestID, Reason: gapOrigin})}
 }
 
-// appendEnd appends the block which says that the topic has ended. id is the position after the last event. More events
-// can still follow when a partition heals.
-func appendEnd(dst []byte, topic, id string) []byte {
-	return appendControl(dst, sse.TypeEnd, mustJSON(about{topic}), id+endMark)
-}
-
-// about is the data of a control event that only names its topic.
+// about is the data of freshet.state, freshet.keys and freshet.end.
 type about struct {
-	Topic string `json:"topic"`
+	Topic   string `json:"topic"`
+	Partial bool   `json:"partial,omitempty"` // the state has lost keys
 }
 
 // auth is the data of a freshet.auth.
@@ -94,11 +83,15 @@ const (
 
 // AppendExpires appends the block which says that the client's login ends after in.
 func AppendExpires(dst []byte, in time.Duration, id string) []byte {
-	return appendAuth(dst, auth{Reason: authExpires, In: max(1, int(in.Round(time.Second)/time.Second))}, id)
+	return appendAuth(dst, expiresIn(in), id)
+}
+
+func expiresIn(left time.Duration) auth {
+	return auth{Reason: authExpires, In: max(1, int(left.Round(time.Second)/time.Second))}
 }
 
 func appendAuth(dst []byte, a auth, id string) []byte {
-	return appendControl(dst, sse.TypeAuth, mustJSON(a), id)
+	return sseEncoder{}.Append(dst, &Item{Kind: ItemControl, Type: sse.TypeAuth, Data: mustJSON(a), ID: []byte(id)})
 }
 
 // AppendExpired appends the block that asks a page for a new login. Its id brings the client back to its place, with
@@ -108,14 +101,6 @@ func AppendExpired(dst []byte, lastEventID string) []byte {
 		lastEventID = "unknown"
 	}
 	return appendAuth(dst, auth{Reason: authExpired}, lastEventID)
-}
-
-func appendControl(dst []byte, kind string, data []byte, id string) []byte {
-	dst, err := sse.Event{Type: kind, Data: data, ID: id}.Append(dst)
-	if err != nil {
-		panic(err) // the type is valid, and ids were checked when they came in
-	}
-	return dst
 }
 
 func mustJSON(v any) []byte {

@@ -10,17 +10,20 @@ import (
 
 // The relay's own blocks, to the byte.
 func TestControlBlocks(t *testing.T) {
+	block := func(kind string, data any, id string) string {
+		return string(sseEncoder{}.Append(nil, &Item{Kind: ItemControl, Type: kind, Data: mustJSON(data), ID: []byte(id)}))
+	}
 	for _, c := range []struct{ name, got, want string }{
 		{
 			"open", string(AppendOpening(nil, 2345*time.Millisecond, "1-2", false)),
 			"retry: 2345\nevent: freshet.open\ndata:\nid: 1-2\n\n",
 		},
 		{
-			"gap", string(appendGap(nil, gap{"a/b", "x\"y", "1-3", gapEvicted}, "1-2")),
+			"gap", block(sse.TypeGap, gap{"a/b", "x\"y", "1-3", gapEvicted}, "1-2"),
 			"event: freshet.gap\n" + `data: {"topic":"a/b","last_event_id":"x\"y","oldest_id":"1-3","reason":"evicted"}` + "\nid: 1-2\n\n",
 		},
 		{
-			"end", string(appendEnd(nil, "a/b", "1-2")),
+			"end", block(sse.TypeEnd, about{Topic: "a/b"}, "1-2"+endMark),
 			"event: freshet.end\n" + `data: {"topic":"a/b"}` + "\nid: 1-2~end\n\n",
 		},
 	} {

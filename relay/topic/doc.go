@@ -1,21 +1,22 @@
 // Package topic has the topics of a relay, and the streams that follow them. It knows no HTTP.
 //
-//	Set.Join ─▶ Pending ── Begin ─▶ Subscriber ◀── Next ── engine
-//	               ▲                  │ cursor      ▲
-//	     something has come           ▼             │ Wake (no data)
-//	                               the topic's ring ─▶ audience
-//	                                  ▲
-//	                        Logs ─────┘ append, and tell the Set
+//	Request ─▶ Subscription      waits for upstream, log, position and archive; refusals are values
+//	             └▶ reader       one topic: gap, archive, state, catch-up, ring, as Items
+//	                selector     key filter and pace
+//	                merge        several topics, and their joint id
+//	                Encoder      SSE, a JSON page, or the caller's
+//	                Stream       the push.Body that an engine pulls
 //
-// A topic is a name, a log, and an audience. [Logs] makes the log: a ring, which subscribers read without a lock. When
-// the ring has grown, the Set wakes the audience, without data. Then each engine asks its subscribers for the events
-// between their cursor and the head. So bursts become batches, replay and live use the same loop, and no subscriber has
-// a queue.
+// A topic is a name, a log and an audience. [Logs] makes the log: a ring, which readers read without
+// the writer's lock. When it has grown, the Set wakes the streams that select a new event, without
+// data, and each reads from its own cursor. So bursts become batches, replay and live share one
+// loop (reader.read), and no stream has a queue.
 //
-// A [Pending] is a subscriber that waits for its upstream, the log, or its place in the log. A [Subscriber] is a
-// stream: a state machine without I/O, which one goroutine at a time calls. A Subscriber ends by itself when the engine
-// next asks it for events: when the topic has ended or the relay drains, one after the other (departure), or when its
-// login ends. After a partition it finds its place in the log that survived (revision, catchup).
+// A [Stream] is a state machine without I/O, which one goroutine at a time calls. It ends by itself
+// when it is next pulled: because its topics have ended or the relay drains (departure), or because
+// its login has ended. After a partition it finds its place in the surviving log (revision, catchup).
+// A plain SSE stream sends runs of the ring's bytes, or their shared gzip form, without a copy, and
+// shrinks to a [Subscriber] of 48 bytes while it does.
 //
 // [Set.Run] owns the goroutines: one that evicts old events, one for each upstream that is followed, and one for each
 // topic whose subscribers are sent away.

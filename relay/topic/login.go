@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"freshet/origin/sse"
-	"freshet/ringbuf"
 )
 
 // AuthNotice is how long before the end of a login the client gets freshet.auth.
@@ -70,9 +69,6 @@ func (ls *logins) add(s *Subscriber, login Login, told *int64) {
 	if ls.all == nil {
 		ls.all = make(map[*Subscriber]*streamLogin, 1)
 		ls.round.CompareAndSwap(noLogin, 1)
-	}
-	if told == nil {
-		told = new(int64)
 	}
 	l := &streamLogin{Login: login, told: told}
 	ls.all[s] = l
@@ -172,45 +168,53 @@ func (s *Set) CheckLogins() {
 	s.each(func(t *topic) { t.checkLogins(time.Unix(0, math.MaxInt64)) })
 }
 
-// loginMayBeDue reports whether a round has begun since the subscriber last checked its login. It is called for each
-// event.
-func (s *Subscriber) loginMayBeDue() bool {
-	return s.loginRound != noLogin && s.loginRound != uint8(s.topic.logins.round.Load())
+// loginIsDue reports whether the subscriber must check its login. It is called for each event.
+func (s *Subscriber) loginIsDue() bool {
+	return s.loginRound != noLogin && s.enterRound()
 }
 
-// checkLogin checks the subscriber's login if that is due. It returns true if there is private text to send.
-func (s *Subscriber) checkLogin(ring *ringbuf.Ring) bool {
-	if s.sent() > 0 {
-		return false // in the middle of an event
-	}
-	t := s.topic
-	s.loginRound = uint8(t.logins.round.Load())
-	l := t.logins.takeDue(s)
-	if l == nil {
+// enterRound reports whether a round has begun in which the subscriber is due.
+func (s *Subscriber) enterRound() bool {
+	ls := &s.topic.logins
+	if s.loginRound == uint8(ls.round.Load()) {
 		return false
 	}
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if s.loginRound = uint8(ls.round.Load()); ls.due[s] != nil {
+		s.loginRound = unchecked
+	}
+	return s.loginRound == unchecked
+}
+
+// checkLogin ends the reader, owes its client a notice, or schedules the next check. The login must
+// be due.
+func (r *reader) checkLogin() {
+	s, t := r.sub, r.sub.topic
+	s.loginRound = uint8(t.logins.round.Load())
+	l := t.logins.takeDue(s)
 	now := time.Now()
 	ends, again := l.Ends(now)
-	streamEnds := ends.Add(authSpread * time.Duration(s.rank) / ranks)
-	if !now.Before(streamEnds) {
-		s.endFor(loginEnded)
-		s.setPrivate(sse.AppendRetry(nil, t.set.config.Retry()))
-		return true
+	next := ends.Add(authSpread * time.Duration(s.rank) / ranks)
+	if !now.Before(next) {
+		r.ending = EndingLogin
+		return
 	}
-	next, notice := streamEnds, false
 	if at := ends.Add(-AuthNotice); now.Before(at) {
 		next = at
-	} else if ends.Unix() > *l.told && !s.isQuiet() { // the login may have been prolonged since
-		*l.told, notice = ends.Add(AuthNotice).Unix(), true
-		id := s.place(ring)
-		if s.hasState() { // it comes after this
-			id += stateMark
-		}
-		s.setPrivate(AppendExpires(nil, ends.Sub(now), id))
+	} else if ends.Unix() > *l.told && !s.is(quiet) { // the login may have been prolonged since
+		*l.told, r.expires = ends.Add(AuthNotice).Unix(), max(1, ends.Sub(now))
 	}
 	if !again.IsZero() && again.Before(next) {
 		next = again
 	}
 	t.logins.schedule(l, next, func() { t.checkLogins(time.Now()) })
-	return notice
+}
+
+func (r *reader) readExpiry(b *batch) readResult {
+	if !b.offerControl(r, sse.TypeAuth, expiresIn(r.expires), r.resumeID()) {
+		return readFull
+	}
+	r.expires = 0
+	return readAgain
 }

@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"math"
 	"time"
 
 	"freshet/origin/sse"
@@ -102,8 +103,9 @@ func (s *Set) LogMerged(name string, route func(ringbuf.Place) ringbuf.Route) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.complete.Load() && t.catchups.any() {
-		log := t.log.Load()
+	t.catchups.linearAfter.Store(math.MaxUint64)
+	// A reader that has not followed an earlier redirect yet will have a catchup when it does.
+	if log := t.log.Load(); t.complete.Load() && (t.catchups.any() || len(log.redirects) > 0) {
 		t.log.Store(log.next(log.ring, &redirect{ring: log.ring, merged: true, route: route}))
 	}
 }
@@ -150,6 +152,7 @@ func (s *Set) LogForgotten(name string) {
 // show replaces the ring that subscribers read. Subscribers of the old one continue where route says. The caller holds
 // t.mu.
 func (t *topic) show(ring *ringbuf.Ring, route func(ringbuf.Place) ringbuf.Route) {
+	t.catchups.linearAfter.Store(ring.Head().Seq)
 	if log := t.log.Load(); log == noLog {
 		t.log.Store(&revision{ring: ring})
 	} else {
@@ -170,7 +173,7 @@ func (t *topic) grow(by ringbuf.Growth) {
 
 // logChanged is called after each change of a topic's log, without a lock. commit is the time of the newest event.
 func (s *Set) logChanged(t *topic, commit time.Time) {
-	t.audience.grew()
+	t.grew()
 	s.appended(t, commit)
 	s.limitMemory()
 }

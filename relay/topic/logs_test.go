@@ -328,7 +328,7 @@ func TestRedirected(t *testing.T) {
 		if len(branch) > 0 {
 			logShow(r, "t", branch)
 		}
-		s := reader(t, r, Start{From: FromOldest}, zipped)
+		s := logReader(t, r, Start{From: FromOldest}, zipped)
 		reads := rapid.IntRange(0, f.common+f.lost).Draw(t, "reads")
 		var seen []string
 		id := ""
@@ -347,7 +347,7 @@ func TestRedirected(t *testing.T) {
 		read(lines)
 		if id != "" && rapid.Bool().Draw(t, "cut off") {
 			s.body.Close(nil)
-			s = reader(t, r, Start{After: id}, zipped)
+			s = logReader(t, r, Start{After: id}, zipped)
 		}
 		read(100)
 		n := uint64(len(entries) + 1)
@@ -473,7 +473,7 @@ type streamReader struct {
 	text    func(p []byte) []byte
 }
 
-func reader(t *rapid.T, r *testSet, from Start, zipped bool) *streamReader {
+func logReader(t *rapid.T, r *testSet, from Start, zipped bool) *streamReader {
 	s := &streamReader{body: joinAs(t, r, "t", from, Client{Gzip: zipped}), text: func(p []byte) []byte { return p }}
 	if zipped {
 		s.text = inflater()

@@ -22,7 +22,7 @@ const (
 	leftTorn       leftReason = "torn"       // a large event was evicted before all of it was sent
 )
 
-var leftBy = [...]leftReason{topicEnded: leftEnded, relayDrains: leftDrained, rebalanced: leftRebalanced, loginEnded: leftLogin, eventLost: leftTorn}
+var leftBy = [...]leftReason{EndingTopic: leftEnded, EndingDrain: leftDrained, EndingRebalance: leftRebalanced, EndingLogin: leftLogin, EndingLoss: leftTorn}
 
 type metrics struct {
 	events, eventBytes prometheus.Counter

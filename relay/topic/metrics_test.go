@@ -12,7 +12,7 @@ func TestDeliveryIsTimed(t *testing.T) {
 		r := newTestSet(t, Config{})
 		publishNumbers(t, r, "t", 1, 3)
 		s := join(t, r, "t", Start{From: FromOldest})
-		timeNext := func() { r.metrics.delivered[s.loop&(loopCounters-1)].timeNext.Store(true) } // as Run does every second
+		timeNext := func() { s.counters().timeNext.Store(true) } // as Run does every second
 		timeNext()
 		stream, _ := pull(s, 1<<20)
 		wantScript(t, stream, "open 0", "1", "2", "3")

@@ -131,28 +131,17 @@ func (s selected) end() uint64 {
 	return s.seqs[len(s.seqs)-1]
 }
 
-// step is Ring.Step for the selected events; p can be nil.
-func (p *pace) step(ring *ringbuf.Ring, c *ringbuf.Cursor) (e ringbuf.Event, lost uint64, ok bool) {
-	if p == nil {
-		return ring.Step(c)
-	}
-	s := p.selection.Load()
-	if s == nil || s.ring != ring {
-		return ringbuf.Event{}, 0, false // wait for the next beat
-	}
+// next returns the first selected event after a sequence, or the one after it if that is unknown.
+func (s *selection) next(after uint64) uint64 {
 	events := s.recent
-	if c.Seq() < events.after {
+	if after < events.after {
 		events = s.all()
 	}
-	if c.Seq() < events.after {
-		return ring.Step(c) // it returns how many are lost
+	if i, _ := slices.BinarySearch(events.seqs, after+1); after >= events.after && i < len(events.seqs) {
+		return events.seqs[i]
 	}
-	i, _ := slices.BinarySearch(events.seqs, c.Seq()+1)
-	if i == len(events.seqs) {
-		return ringbuf.Event{}, 0, false
-	}
-	next := ringbuf.CursorAfter(events.seqs[i] - 1)
-	e, lost, ok = ring.Step(&next)
-	*c = next
-	return e, lost, ok
+	return after + 1
 }
+
+// supersedes reports whether a later event of the selection has the key of the event seq. s can be nil.
+func (s *selection) supersedes(seq uint64) bool { return s != nil && s.next(seq-1) != seq }

@@ -18,7 +18,7 @@ var (
 	ErrNoLog  = errors.New("the topic's log has not come to this relay")
 )
 
-// A Pending is a subscriber whose stream has not begun. These things must come first:
+// A Pending is one topic of a Subscription whose stream has not begun. These things must come first:
 //
 //	Join ─▶ the upstream has answered ─▶ the log is complete ─▶ the id has a place in it ─▶ earlier events are read ─▶ Begin
 //
@@ -30,6 +30,7 @@ type Pending struct {
 	client    netip.Addr
 	waker     push.Fanout
 	following *following // nil = the topic has no upstream
+	selector             // without a pace
 
 	beginning atomic.Pointer[beginning] // nil = not found yet
 
@@ -82,6 +83,7 @@ func (s *Set) Join(name string, from Start, client netip.Addr, waker push.Fanout
 	if err != nil {
 		return nil, err
 	}
+	t.refreshSource()
 	asked := time.Now()
 	p := &Pending{topic: t, from: from, client: client, waker: waker, following: t.join(client, from.After)}
 	if from.From == FromLive && !p.following.hasAnswered() {
@@ -91,7 +93,7 @@ func (s *Set) Join(name string, from Start, client netip.Addr, waker push.Fanout
 }
 
 // ReachBack lets the client get events from before the topic's log, if it asks for them and their origin has kept them.
-// Call it before Waits, and only for a stream that Pending.Begin returns.
+// Call it before Waits.
 func (p *Pending) ReachBack() { p.reaches = true }
 
 // Waits reports whether the subscriber must wait for something.
@@ -128,7 +130,7 @@ func (p *Pending) lacks(n need) bool {
 		p.searched = true
 		t.expire(time.Now())
 		p.from = p.from.resolve(t.ring())
-		t.findBeginning(p.from, &p.beginning, p.waker.Wake)
+		t.findBeginning(p.from, p.selector, &p.beginning, p.waker.Wake)
 	}
 	return p.beginning.Load() == nil
 }
@@ -175,12 +177,19 @@ func (p *Pending) Finish() error {
 	}
 	if p.reading != nil {
 		if p.reading.answered.Load() { // otherwise the client has gone
-			b = b.withEarlier(p.reading, p.from)
+			b = b.withArchive(p.reading, p.from)
 			p.beginning.Store(b)
 		}
-		if b.earlier == nil {
+		if b.archive == nil {
 			p.topic.set.archives.leave(p.reading)
 		}
+	}
+	switch {
+	case b.catchup != nil || b.archive != nil || p.from.wantsState():
+	case b.gap == "":
+		b.cursor = p.skipOthers(b.log.ring, b.cursor)
+	case p.from.digest != 0:
+		b.findDigest(p.from)
 	}
 	switch err := p.following.refusal(); {
 	case err != nil:
@@ -201,8 +210,8 @@ func (p *Pending) Finish() error {
 func (p *Pending) Leave() {
 	b := p.beginning.Load()
 	b.discard(p.topic)
-	if b.earlier != nil {
-		p.topic.set.archives.leave(b.earlier.reading)
+	if b.archive != nil {
+		p.topic.set.archives.leave(b.archive.reading)
 	}
 	p.topic.leave()
 	p.topic.set.release(p.topic)
@@ -213,18 +222,14 @@ type Client struct {
 	Holder *clients.Holder // passed to Config.Left in the end
 	Gzip   bool            // the stream is compressed
 	Login  Login           // the stream ends with it; nil = there is none
-	told   *int64          // see streamLogin; nil = the stream has one topic
 }
 
 // Begin returns the stream. The caller gives it to an engine, together with Fanout. gap reports whether the client has
 // missed events.
 func (p *Pending) Begin(c Client) (stream push.Body, gap bool) {
-	b, t := p.beginning.Load(), p.topic
-	gap = b.gap != ""
-	if c.Gzip {
-		return newGzipSubscriber(t, c, p.from, b), gap
-	}
-	return newSubscriber(t, c, p.from, b), gap
+	sub := Subscription{set: p.topic.set, parts: []Part{{p.topic.name, p.from, p, c.Login}}}
+	stream = sub.SSE(c.Holder, SSEOptions{Gzip: c.Gzip})
+	return stream, sub.gap
 }
 
 // Fanout returns the Fanout that wakes the stream in engine e. every is the same as for Set.Begin.

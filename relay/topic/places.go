@@ -18,16 +18,16 @@ import (
 const maxPlaces = 1024
 
 // appendPlaces appends the id of a block of the i-th topic.
-func (c *composite) appendPlaces(dst []byte, i int) []byte {
-	if len(c.parts) == 1 {
-		return append(dst, c.parts[0].id...)
+func (m *merge) appendPlaces(dst []byte, i int) []byte {
+	if len(m.readers) == 1 {
+		return append(dst, m.readers[0].last...)
 	}
 	before := len(dst)
 	for _, shorten := range [...]bool{false, true} {
 		dst = strconv.AppendInt(dst[:before], int64(i), 10)
-		for j := range c.parts {
+		for j := range m.readers {
 			dst = append(dst, ".,"[min(j, 1)])
-			if id := c.parts[j].id; shorten { // a client that comes back may get events of a partition twice
+			if id := m.readers[j].last; shorten { // a client that comes back may get events of a partition twice
 				dst = append(dst, withoutLost(string(id))...)
 			} else {
 				dst = append(dst, id...)
@@ -48,6 +48,9 @@ func withoutLost(id string) string {
 	from := After(id)
 	if place, err := ringbuf.ParsePlace(from.After); err == nil {
 		from.After = place.At.String()
+	}
+	if from.After != firstPlace { // the position says enough while the log has it
+		from.digest = 0
 	}
 	return from.id()
 }

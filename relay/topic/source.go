@@ -4,6 +4,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"freshet/origin/sse"
 )
 
 // sources records which topics are cut off from where their events come from.
@@ -21,8 +23,8 @@ type sourceStatus struct {
 func (s *sourceStatus) isDown() bool { return s != nil && s.down }
 
 // SourceDown sends freshet.source with the status "down" to this relay's subscribers of the topics
-// that match pattern, and to those that arrive later. A pattern is a topic, a prefix that ends in
-// "/*", or "*". It takes effect at once, so the caller waits out short outages.
+// that match pattern, and to those that arrive later. A pattern is a topic, or any prefix
+// followed by "*". It takes effect at once, so the caller waits out short outages.
 //
 // reporter names the caller, and is never shown to clients. A topic is down while any report
 // matches it. A report is kept until SourceUp, whether or not its topics exist.
@@ -99,11 +101,34 @@ func (all *sources) downSince(topic string) (since time.Time, down bool) {
 		}
 	}
 	match(topic)
-	match("*")
-	for i := range len(topic) {
-		if topic[i] == '/' {
-			match(topic[:i+1] + "*")
-		}
+	for i := range len(topic) + 1 {
+		match(topic[:i] + "*")
 	}
 	return since, down
+}
+
+// sourceHasChanged reports whether the client is owed freshet.source. It is called for each event.
+func (s *Subscriber) sourceHasChanged() bool {
+	return s.topic.audience.source.Load().isDown() != s.is(toldDown) && !s.is(quiet)
+}
+
+func (r *reader) readSource(b *batch) readResult {
+	s := r.sub
+	status := s.topic.audience.source.Load()
+	if status.down == s.is(toldDown) {
+		return readAgain // it has changed back
+	}
+	data := struct {
+		Topic  string `json:"topic"`
+		Status string `json:"status"`
+		Since  string `json:"since"`
+	}{s.topic.name, "up", status.since.UTC().Format(time.RFC3339)}
+	if status.down {
+		data.Status = "down"
+	}
+	if !b.offerControl(r, sse.TypeSource, data, r.resumeID()) {
+		return readFull
+	}
+	s.flags ^= toldDown
+	return readAgain
 }

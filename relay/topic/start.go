@@ -17,6 +17,9 @@ type Start struct {
 	From    From      // used without After
 	Last    int       // for FromLast: how many events
 	Since   time.Time // for FromSince; for FromLive when the client asked, if its topic was not pulled then
+
+	offset stateOffset // with State: the part that the client has
+	digest idDigest    // of the id that the origin gave to the event After
 }
 
 // From is where a client without an id begins.
@@ -46,13 +49,16 @@ func After(id string) Start {
 			return Start{After: place, SeenEnd: true}
 		}
 	}
-	place, state := cutStateMark(id)
-	return Start{After: place, State: state}
+	if p, err := ringbuf.ParsePlace(id); err == nil && p.Lost.Seq == 0 {
+		return Start{After: p.At.String(), digest: idDigest(p.Lost.Epoch)}
+	}
+	place, offset, state := cutStateMark(id)
+	return Start{After: place, State: state, offset: offset}
 }
 
 // resolve returns the Start in a topic's log. If an event has the client's id, with its mark, the id is an origin's.
 func (from Start) resolve(ring *ringbuf.Ring) Start {
-	if !from.State && !from.SeenEnd {
+	if !from.State && !from.SeenEnd && from.digest == 0 {
 		return from
 	}
 	id := from.id()
@@ -66,7 +72,10 @@ func (from Start) resolve(ring *ringbuf.Ring) Start {
 func (from Start) id() string {
 	switch {
 	case from.State:
-		return from.After + stateMark
+		return from.After + stateMark + from.offset.suffix()
+	case from.digest != 0:
+		at, _ := ringbuf.ParsePosition(from.After)
+		return from.digest.at(at)
 	case from.SeenEnd:
 		return from.After + endMark
 	}
@@ -83,18 +92,35 @@ func (from Start) hasAll() bool {
 }
 
 // in returns the place in a ring for a client without an id.
-func (from Start) in(ring *ringbuf.Ring) ringbuf.Cursor {
+func (from Start) in(ring *ringbuf.Ring, sel selector) ringbuf.Cursor {
 	switch from.From {
 	case FromOldest, FromStart:
 		return ring.Oldest()
 	case FromLast:
-		return ring.Last(from.Last)
+		return sel.lastSelected(ring, from.Last)
 	case FromSince:
 		return ring.Since(from.Since)
 	case FromLive:
 		if !from.Since.IsZero() { // the origin may have sent something before the client's place was looked for
-			return ring.Since(from.Since)
+			at := ring.Since(from.Since)
+			for isControl(ring, at) { // a gap before its first event is none to this client
+				at = ringbuf.CursorAfter(at.Seq() + 1)
+			}
+			return at
 		}
 	}
 	return ring.Latest()
+}
+
+// fromFirst reports whether the client wants the topic from its first event.
+func (from Start) fromFirst() bool {
+	return from.After == "" && from.From == FromStart || from.After == firstPlace && from.digest == 0
+}
+
+// isAfter reports whether the client's last event has this id of its origin.
+func (from Start) isAfter(id []byte) bool {
+	if from.digest != 0 {
+		return digestOf(id) == from.digest
+	}
+	return string(id) == from.After
 }

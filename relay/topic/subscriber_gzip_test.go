@@ -118,7 +118,7 @@ func TestGzipHasTheSameText(t *testing.T) {
 			f.pull(1<<14, 1<<30)
 		}
 		text, trailer := inflate(t, all[1].got)
-		torn := plain.ending() == eventLost || zipped.ending() == eventLost
+		torn := plain.ending() == EndingLoss || zipped.ending() == EndingLoss
 		for _, b := range [][]byte{all[0].got, text} {
 			lapped = lapped || strings.Contains(script(b), "gap")
 		}

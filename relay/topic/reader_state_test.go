@@ -146,7 +146,9 @@ func TestStateIsNotHeld(t *testing.T) {
 	for total := 0; total < 100_000; {
 		p, _ := s.Next(500)
 		total += len(p)
-		sizes = append(sizes, len(s.private()))
+		if s.stream != nil {
+			sizes = append(sizes, len(s.stream.rest))
+		}
 	}
 	if most := slices.Max(sizes); most > 2000 {
 		t.Errorf("a subscriber that takes 500 bytes at a time holds %d", most)

@@ -306,11 +306,9 @@ func TestPaceIsShared(t *testing.T) {
 		t.Errorf("all: %v", got)
 	}
 	add(100) // some of the selected are evicted
-	p := new(pace)
-	p.selection.Store(second)
 	at := ringbuf.CursorAfter(30)
-	if _, lost, ok := p.step(ring, &at); lost == 0 || ok {
-		t.Errorf("lost %d, %v", lost, ok)
+	if events, lost := new(selector).fetch(ring, second, &at, ringbuf.CursorAfter(36), make([]ringbuf.Event, 0, 1)); !lost || len(events) > 0 {
+		t.Errorf("lost %v, %v", lost, events)
 	}
 }
 
@@ -377,9 +375,9 @@ func BenchmarkComposite(b *testing.B) {
 			mustPublish(b, r, names[i], sse.Event{Data: bytes.Repeat([]byte("x"), 200)})
 		}
 	}
-	s := joinAll(b, r, names, "", Start{}, 0).(*composite)
+	s := joinAll(b, r, names, "", Start{}, 0).(*Stream)
 	pull(s, 1<<20)
-	first := &s.parts[0]
+	first := s.readers[0].sub
 	from := first.topic.ring().Last(25)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -416,9 +414,9 @@ func TestAfterAll(t *testing.T) {
 func TestPlacesFitIntoAHeader(t *testing.T) {
 	at := ringbuf.Position{Epoch: 1 << 60, Seq: 1 << 30}
 	place := ringbuf.Place{At: at, Lost: at}.String()
-	c := &composite{parts: make([]part, 32)}
-	for i := range c.parts {
-		c.parts[i].id = []byte(place + []string{"", stateMark, endMark}[i%3])
+	c := &merge{readers: make([]reader, 32)}
+	for i := range c.readers {
+		c.readers[i].last = []byte(place + []string{"", stateMark, endMark}[i%3])
 	}
 	id := string(c.appendPlaces(nil, 31))
 	if len(id) > maxPlaces {

@@ -27,7 +27,19 @@ func TestParseStarts(t *testing.T) {
 		{"", "from=2026-11-21T16:00:00%2B01:00", topic.Start{From: topic.FromSince, Since: at}, false},
 		{"", "from=2026-11-21T16:00:00+01:00", topic.Start{From: topic.FromSince, Since: at}, false}, // + is a blank in a query
 		{"a", "last_event_id=b&lastEventId=c&from=oldest", topic.Start{After: "a"}, false},
-		{"", "last_event_id=b&lastEventId=c&from=oldest", topic.Start{After: "b"}, false},
+		{"", "last_event_id=b&lastEventId=c&from=oldest", topic.Start{After: "c"}, false}, // a polyfill appended c
+		{"", "lastEventId=b&last_event_id=c", topic.Start{After: "c"}, false},
+		{"", "lastEventId=b&lastEventId=c&lastEventId=", topic.Start{After: "c"}, false},
+		{"", "lastEventID=a%2Fb", topic.Start{After: "a/b"}, false},
+		{"", "Last-Event-ID=b", topic.Start{After: "b"}, false},
+		{"", "evs_last_event_id=b", topic.Start{After: "b"}, false},
+		{"", "from=2026-11-21T16:00:00+0100", topic.Start{From: topic.FromSince, Since: at}, false},
+		{"", "from=2026-11-21%2010:00-05", topic.Start{From: topic.FromSince, Since: at}, false},
+		{"", "from=1795273200", topic.Start{From: topic.FromSince, Since: at}, false},
+		{"", "from=1795273200.5", topic.Start{From: topic.FromSince, Since: at.Add(time.Second / 2)}, false},
+		{"", "from=1795273200500", topic.Start{From: topic.FromSince, Since: at.Add(time.Second / 2)}, false},
+		{"", "from=5m", topic.Start{}, true},
+		{"", "from=--5m", topic.Start{}, true},
 		{"", "last_event_id=&lastEventId=c&from=oldest", topic.Start{After: "c"}, false},
 		{"", "last_event_id=&from=oldest", topic.Start{From: topic.FromOldest}, false},
 		{"ü", "", topic.Start{After: "ü"}, false},
@@ -47,7 +59,7 @@ func TestParseStarts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		starts, problem := parseStarts(http.Header{"Last-Event-Id": {c.header}}, query, 1)
+		starts, problem := parseStarts(lastEventID(http.Header{"Last-Event-Id": {c.header}}, c.query), query, 1)
 		if (problem != nil) != c.bad {
 			t.Errorf("%q %q: %v", c.header, c.query, problem)
 			continue
@@ -65,6 +77,15 @@ func TestParseStarts(t *testing.T) {
 		got.Since = c.want.Since
 		if got != c.want {
 			t.Errorf("%q %q: %+v, want %+v", c.header, c.query, got, c.want)
+		}
+	}
+}
+
+func TestParseTimeTakesAnAge(t *testing.T) {
+	now := time.Now()
+	for s, want := range map[string]time.Duration{"-5m": 5 * time.Minute, "-1h30m": 90 * time.Minute, "-2d": 48 * time.Hour} {
+		if got, ok := parseTime(s, now); !ok || now.Sub(got) != want {
+			t.Errorf("%s is %v ago (%v), want %v", s, now.Sub(got), ok, want)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (r *Relay) newAudience() *audience.Audience {
 }
 
 // checkReserved returns a Problem if one of the names is reserved, and cannot be read in this way.
-func checkReserved(names []string, every time.Duration) *Problem {
+func checkReserved(names []string, req *topic.Request, f *format) *Problem {
 	for _, name := range names {
 		var p *Problem
 		switch {
@@ -48,7 +48,11 @@ func checkReserved(names []string, every time.Duration) *Problem {
 			p = badField("topic", "names that begin with %q are the relay's own, and of these only %s can be read", sse.ReservedTopics, audienceTopic)
 		case len(names) > 1:
 			p = badField("topic", "%s needs a stream of its own", audienceTopic)
-		case every > 0:
+		case req.Keys != nil:
+			return badField("keys", "the events of %s have no keys", audienceTopic)
+		case f.page != nil:
+			return badField("format", "%s is only available as a stream", audienceTopic)
+		case req.Every > 0:
 			return badField("every", "%s has no pace: it changes once a second at most", audienceTopic)
 		default:
 			continue
@@ -64,38 +68,36 @@ func checkReserved(names []string, every time.Duration) *Problem {
 // watch answers a subscriber of audienceTopic. The stream stays in its handler's goroutine: to search 100,000 topics
 // for those that a reader may see takes too long for an event loop. So it counts as a publish request, since the number
 // of these is limited.
-func (r *Relay) watch(a *arrival, query url.Values) {
-	t := &a.topics[0]
-	a.client.gzip = false
+func (r *Relay) watch(a *arrival, query url.Values) *refusal {
+	part := &a.wanted.Parts[0]
+	a.format.Gzip = false
 	v, problem := r.mayPublish(a.request, query, access.Watch, "")
 	switch {
 	case problem != nil && r.config.Dev:
-		r.refuseSubscriber(a.w, problem)
-		return
+		return rejected(problem)
 	case problem != nil:
-		t.verdict.Store(&v)
-		r.refuseReader(a, t)
-		return
+		return a.accessRefusal(part, &v)
 	case a.request.Method == http.MethodHead:
-		answerHead(a)
-		return
-	case !a.count():
-		a.refuse()
-		return
+		return &refusal{kind: refusalHead}
+	}
+	if refusal := a.count(); refusal != nil {
+		return refusal
 	}
 	if !r.admission.publish() {
 		r.admission.left(a.holder)
-		r.turnAway(a.w, a.client, r.tooManyPublishes())
-		return
+		return deferred(r.tooManyPublishes())
 	}
 	defer r.admission.published()
-	s := &watcher{relay: r, holder: a.holder, verdict: v, quiet: t.from.Quiet, id: ringbuf.Position{Epoch: uint64(time.Now().UnixNano())}}
+	s := &watcher{relay: r, holder: a.holder, verdict: v, quiet: part.From.Quiet, id: ringbuf.Position{Epoch: uint64(time.Now().UnixNano())}}
 	s.reader = r.audience.Read(func(work func(context.Context)) { r.background.Go(func() { work(r.untilStop) }) })
-	s.text = topic.AppendOpening(nil, r.retry(), s.id.String(), s.quiet)
+	if !a.format.Bare {
+		s.text = topic.AppendOpening(nil, r.retry(), s.id.String(), s.quiet)
+	}
 	defer context.AfterFunc(r.untilDrain, r.audienceFanout.Wake)()
-	streamHeaders(a.w.Header(), false)
+	a.format.streamHeaders(a.w.Header())
 	r.metrics.joined(joinedLive)
 	_ = r.blocking.Take(a.w, a.request, s, r.audienceFanout) // it never returns an error
+	return nil
 }
 
 // A watcher is the push.Body of a subscriber of audienceTopic.

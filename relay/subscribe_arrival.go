@@ -1,0 +1,234 @@
+package relay
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"freshet/relay/access"
+	"freshet/relay/clients"
+	"freshet/relay/push"
+	"freshet/relay/topic"
+)
+
+// An arrival is a subscribe request without an answer yet.
+//
+//	GET ─▶ access is decided ─▶ limits ─▶ its topic.Subscription is ready ─▶ response
+//
+// Before access is decided, the relay does nothing for the topic, and asks nobody else about it.
+//
+// Most arrivals need not wait. The others have no goroutine while they wait, so a topic with a dead origin does not
+// delay other topics. When something has come they are woken, check again, and continue or wait again.
+type arrival struct {
+	// static after construction
+	relay   *Relay
+	engine  push.Engine // that serves the request
+	w       http.ResponseWriter
+	request *http.Request
+	wanted  topic.Request
+	format  format
+
+	verdicts []atomic.Pointer[access.Verdict] // for each topic; nil = not decided yet
+
+	// wakes counts the wake-ups since the last check. The goroutine that raises it from 0 gives the arrival to a
+	// worker, which owns it until wakes is 0 again. At first the handler owns it.
+	wakes atomic.Int32
+
+	// owned by the handler, or by the worker that has the arrival
+	resume       func(answer func()) // runs answer
+	undo         []func()            // stop the timers and callbacks that can wake it
+	holder       *clients.Holder     // for admission.left
+	counted      int                 // how many subscribers were counted
+	subscription *topic.Subscription // nil = not made yet, or handed on
+	refusal      *refusal            // nil = none so far
+	taken        bool                // the engine sends the response
+}
+
+// accessTimeout is how long an arrival waits until access is decided.
+const accessTimeout = 10 * time.Second
+
+// arrive answers the request now, or as soon as everything that it needs is here.
+func (a *arrival) arrive(credentials access.Credentials) {
+	a.wakes.Store(1)
+	a.verdicts = make([]atomic.Pointer[access.Verdict], len(a.wanted.Parts))
+	for i := 0; i < len(a.verdicts) && a.refusal == nil; i++ {
+		a.decideAccess(i, credentials)
+	}
+	if !a.waits() {
+		a.answer()
+		return
+	}
+	gone := context.AfterFunc(a.request.Context(), a.Wake)
+	a.undo = append(a.undo, func() { gone() })
+	recordOf(a.w).postponed()
+	resume, wait := a.engine.Postpone(a.w, a.request)
+	a.resume = resume
+	a.proceed()
+	wait()
+}
+
+// decideAccess starts the decision whether the client may read the i-th topic.
+func (a *arrival) decideAccess(i int, credentials access.Credentials) {
+	v, ask := a.relay.access.Decide(access.Request{
+		Action: access.Read, Topic: a.wanted.Parts[i].Topic, Credentials: credentials, Client: a.wanted.Client,
+	})
+	if ask == nil {
+		a.verdicts[i].Store(&v)
+		return
+	}
+	if a.refusal = a.count(); a.refusal != nil {
+		return
+	}
+	decide := func(v access.Verdict) {
+		if a.verdicts[i].CompareAndSwap(nil, &v) {
+			a.Wake()
+		}
+	}
+	timeUp := time.AfterFunc(accessTimeout, func() {
+		decide(access.Verdict{Answer: access.Later, Detail: "nobody has decided yet whether you may read the topic"})
+	})
+	a.undo = append(a.undo, func() { timeUp.Stop() })
+	ask(decide)
+}
+
+// Wake makes a worker check the arrival again. It does not block.
+func (a *arrival) Wake() {
+	if a.wakes.Add(1) == 1 {
+		a.relay.arrivals.push(a)
+	}
+}
+
+// proceed answers the request, or leaves it until the next wake-up.
+func (a *arrival) proceed() {
+	for {
+		seen := a.wakes.Load()
+		if !a.waits() {
+			a.resume(a.answer)
+			return
+		}
+		if a.wakes.CompareAndSwap(seen, 0) {
+			return
+		}
+	}
+}
+
+// waits reports whether the arrival must wait for something.
+func (a *arrival) waits() bool {
+	if a.refusal != nil || a.request.Context().Err() != nil {
+		return false
+	}
+	if a.subscription == nil {
+		for i := range a.verdicts {
+			if a.verdicts[i].Load() == nil {
+				return true
+			}
+		}
+		if a.refusal = a.admit(); a.refusal != nil {
+			return false
+		}
+		a.subscription = a.relay.topics.Subscribe(&a.wanted, a)
+	}
+	return a.subscription.Waits()
+}
+
+// admit returns why the arrival may not join its topics, once access is decided; nil = it may.
+func (a *arrival) admit() *refusal {
+	for i := range a.verdicts {
+		if v := a.verdicts[i].Load(); v.Answer != access.Allowed {
+			return a.accessRefusal(&a.wanted.Parts[i], v)
+		}
+	}
+	if refusal := a.topicRefusal(a.relay.topics.Probe(&a.wanted)); refusal != nil {
+		return refusal
+	}
+	if a.request.Method == http.MethodHead && a.format.page == nil {
+		return &refusal{kind: refusalHead}
+	}
+	return a.count()
+}
+
+// count counts the arrival as a subscriber of each topic, unless a limit is reached.
+func (a *arrival) count() *refusal {
+	for ; a.counted < len(a.wanted.Parts); a.counted++ {
+		holder, over := a.relay.admission.subscriber(a.request.RemoteAddr)
+		if over != "" {
+			return deferred(a.relay.tooManySubscribers(over))
+		}
+		a.holder = holder
+	}
+	return nil
+}
+
+// answer sends the stream, the page or the refusal, and releases what the arrival still holds.
+func (a *arrival) answer() {
+	for _, undo := range a.undo {
+		undo()
+	}
+	if a.subscription != nil {
+		a.refusal = a.topicRefusal(a.subscription.Finish())
+	}
+	gone := a.request.Context().Err() != nil
+	switch {
+	case gone || a.refusal != nil:
+	case a.format.page != nil:
+		a.refusal = a.sendPage()
+	default:
+		a.refusal = a.beginStream()
+	}
+	if a.subscription != nil {
+		a.subscription.Leave()
+	}
+	for range a.counted {
+		a.relay.admission.left(a.holder)
+	}
+	if a.refusal != nil && !gone {
+		a.refuse(a.refusal)
+	}
+	if !a.taken {
+		recordOf(a.w).over()
+	}
+}
+
+// arrivals are the arrivals that were woken and wait for a worker.
+type arrivals struct {
+	// static after construction
+	background *sync.WaitGroup // of the workers
+
+	// mu guards what follows
+	mu      sync.Mutex
+	woken   []*arrival
+	workers int
+}
+
+// arrivalWorkers is how many arrivals can continue at once. To begin a compressed stream takes up to 30 ms.
+const arrivalWorkers = 64
+
+func (as *arrivals) push(a *arrival) {
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	as.woken = append(as.woken, a)
+	if as.workers < arrivalWorkers {
+		as.workers++
+		as.background.Go(as.work)
+	}
+}
+
+// work continues the arrivals that were woken, until there are no more.
+func (as *arrivals) work() {
+	for {
+		as.mu.Lock()
+		if len(as.woken) == 0 {
+			as.woken = nil
+			as.workers--
+			as.mu.Unlock()
+			return
+		}
+		a := as.woken[0]
+		as.woken[0] = nil
+		as.woken = as.woken[1:]
+		as.mu.Unlock()
+		a.proceed()
+	}
+}

@@ -1,0 +1,178 @@
+package topic
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"freshet/origin/sse"
+	"freshet/relay/clients"
+	"freshet/relay/internal/fanout"
+	"freshet/ringbuf"
+)
+
+// MaxKeys is the largest number of keys and prefixes in a filter.
+const MaxKeys = 1000
+
+// Errors of a key filter.
+var (
+	ErrTooManyKeys = fmt.Errorf("a filter has at most %d keys", MaxKeys)
+	ErrFilters     = errors.New("key filters take too much memory") // comes with clients.ErrFull or clients.ErrShare
+)
+
+// ParseKeys parses comma-separated lists of keys. A trailing "*" makes a prefix, and a backslash
+// escapes ",", "*" and itself. Empty items are ignored, so an empty list selects no event.
+func ParseKeys(lists []string) (*ringbuf.KeySet, error) {
+	var exact, prefixes []string
+	var key []byte
+	for _, list := range lists {
+		for i := 0; i <= len(list); i++ {
+			switch {
+			case i == len(list) || list[i] == ',':
+				if len(key) > 0 {
+					exact, key = append(exact, string(key)), key[:0]
+				}
+			case list[i] == '*' && (i+1 == len(list) || list[i+1] == ','):
+				prefixes, key = append(prefixes, string(key)), key[:0]
+			case list[i] == '\\':
+				if i++; i == len(list) || list[i] != ',' && list[i] != '*' && list[i] != '\\' {
+					return nil, fmt.Errorf("invalid escape after %.64q: a backslash escapes only a comma, an asterisk or a backslash", key)
+				}
+				fallthrough
+			default:
+				key = append(key, list[i])
+			}
+			if len(exact)+len(prefixes) > MaxKeys {
+				return nil, ErrTooManyKeys
+			}
+		}
+	}
+	return ringbuf.NewKeySet(exact, prefixes), nil
+}
+
+// withoutKeys returns the keys and prefixes of all that added does not cover.
+func withoutKeys(all, added *ringbuf.KeySet) *ringbuf.KeySet {
+	covering := ringbuf.NewKeySet(nil, slices.Collect(added.Prefixes()))
+	return ringbuf.NewKeySet(
+		slices.DeleteFunc(slices.Collect(all.Keys()), func(key string) bool { return added.Has([]byte(key)) }),
+		slices.DeleteFunc(slices.Collect(all.Prefixes()), func(prefix string) bool { return covering.Has([]byte(prefix + "\n")) }), // no key has a newline
+	)
+}
+
+// FilterUnit is how many bytes of key filters count as one in Request.Filters: about 50 keys.
+const FilterUnit = 2 << 10
+
+// A filterCharge is what a stream's filter has taken of its client's share.
+type filterCharge struct {
+	quota  *clients.Quota // nil = no limit
+	client netip.Addr
+	holder *clients.Holder
+	units  int
+}
+
+// resize charges for a filter on so many topics; nil = none. After an error the charge is unchanged.
+func (c *filterCharge) resize(keys *ringbuf.KeySet, topics int) error {
+	size := 0
+	if keys != nil && c.quota != nil {
+		const perKey, perKeyAndTopic = 8, 24 // bytes, with the engine's index
+		size = keys.Len() * (perKey + perKeyAndTopic*topics)
+		for key := range keys.Keys() {
+			size += len(key)
+		}
+		for prefix := range keys.Prefixes() {
+			size += len(prefix)
+		}
+	}
+	var failure error
+	before, want := c.units, (size+FilterUnit-1)/FilterUnit
+	for c.units < want {
+		holder, err := c.quota.Take(c.client)
+		if err != nil {
+			want, failure = before, fmt.Errorf("%w: %w", ErrFilters, err)
+			break
+		}
+		c.holder, c.units = holder, c.units+1
+	}
+	for ; c.units > want; c.units-- {
+		c.quota.Give(c.holder)
+	}
+	return failure
+}
+
+func (c *filterCharge) release() { _ = c.resize(nil, 0) } // only growth can fail
+
+func filterOf(keys *ringbuf.KeySet) *ringbuf.KeyFilter {
+	if keys == nil {
+		return nil
+	}
+	return keys.Filter()
+}
+
+func wakeFilterOf(keys *ringbuf.KeySet) *fanout.Filter {
+	if keys == nil {
+		return nil
+	}
+	return fanout.NewFilter(slices.Collect(keys.Keys()), slices.Collect(keys.Prefixes()))
+}
+
+// WakeFilter tells the engine which keys wake the stream; nil = every event.
+func (s *Stream) WakeFilter() *fanout.Filter { return s.wakeFilter }
+
+// SetKeys replaces the stream's filter; nil = none. For each topic the client gets the values of the
+// added keys, then freshet.keys; the other keys miss nothing. Call it between two calls of Next,
+// and have the engine read WakeFilter again. After an error, ErrFilters, the old filter stays.
+func (s *Stream) SetKeys(keys *ringbuf.KeySet) error {
+	if err := s.charge.resize(keys, len(s.readers)); err != nil {
+		return err
+	}
+	s.wakeFilter = wakeFilterOf(keys)
+	for i := range s.readers {
+		if r := &s.readers[i]; r.sub != nil {
+			r.replaceFilter(filterOf(keys))
+		}
+	}
+	return nil
+}
+
+func (r *reader) replaceFilter(f *ringbuf.KeyFilter) {
+	switch {
+	case r.state != nil:
+		r.state.known = nil // the client may lack values of its old keys, too
+		r.restartState()
+	case r.filter != nil:
+		// The cursor of a quiet stream lags, and the history of the added keys is not wanted.
+		if r.archive == nil {
+			r.advance(r.nextSelected())
+		}
+		r.oweAdded(r.filter.Set())
+	}
+	r.keysAck = true
+	r.setFilter(f)
+}
+
+// nextSelected is skipOthers for a reader that may be catching up, and must then stay.
+func (r *reader) nextSelected() ringbuf.Cursor {
+	if at := r.skipOthers(r.ring, r.sub.cursor); r.catchup == nil && !r.isStale() {
+		return at
+	}
+	return r.sub.cursor
+}
+
+func (r *reader) setFilter(f *ringbuf.KeyFilter) {
+	if f != nil {
+		r.sub.topic.audience.filtered.Add(1)
+	}
+	if r.filter != nil {
+		r.sub.topic.audience.filtered.Add(-1)
+	}
+	r.filter = f
+}
+
+func (r *reader) readKeysAck(b *batch) readResult {
+	if !r.sub.is(quiet) && !b.offerControl(r, sse.TypeKeys, about{r.sub.topic.name, r.ring.Partial()}, r.resumeID()) {
+		return readFull
+	}
+	r.keysAck = false
+	return readAgain
+}

@@ -1,0 +1,134 @@
+package topic
+
+import (
+	"sync"
+
+	"freshet/ringbuf"
+)
+
+// A merge reads the topics of one client round-robin. With several topics, an item's id has the
+// number of its topic and the places in all of them; see appendPlaces.
+type merge struct {
+	readers []reader
+	turn    int // index of the reader that is asked next
+	ending  Ending
+}
+
+// read fills the batch until it is full or all readers are idle.
+func (m *merge) read(b *batch) readResult {
+	open := false
+	for range m.readers {
+		r := &m.readers[m.turn]
+		b.index = m.turn
+		if m.turn++; m.turn == len(m.readers) { // also after a full batch: a replay must not starve the others
+			m.turn = 0
+		}
+		if r.sub == nil {
+			continue
+		}
+		switch result := r.read(b); {
+		case result != readIdle:
+			return result
+		case r.ending == notEnding:
+			open = true
+		case r.ending != EndingTopic:
+			m.ending = r.ending
+			return readIdle
+		case len(m.readers) > 1:
+			r.leave()
+		}
+	}
+	if !open {
+		m.ending = EndingTopic
+	}
+	return readIdle
+}
+
+func (m *merge) leave() {
+	for i := range m.readers {
+		m.readers[i].leave()
+	}
+}
+
+// A batch collects encoded items for one write or one page. Batches are pooled: most streams are
+// idle, and have no buffers of their own.
+type batch struct {
+	merge     *merge
+	encoder   Encoder
+	page      *page // nil = the batch is for a stream
+	max       int   // bytes; only the first item can exceed it
+	takesRuns bool  // the stream sends the ring's bytes as they are
+
+	index     int // of the reader that offers
+	text      []byte
+	delivered int // events in text
+
+	// scratch space
+	item       Item
+	id, places []byte
+	events     [32]ringbuf.Event
+}
+
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+func newBatch(m *merge, encoder Encoder, max int) *batch {
+	b := batches.Get().(*batch)
+	b.merge, b.encoder, b.max = m, encoder, max
+	b.takesRuns, b.index, b.text, b.delivered = false, 0, b.text[:0], 0
+	return b
+}
+
+func (b *batch) release() {
+	b.merge, b.encoder, b.page = nil, nil, nil
+	batches.Put(b)
+}
+
+// room returns how many bytes of events are worth fetching.
+func (b *batch) room() int { return max(1, min(b.max-len(b.text), 32<<10)) }
+
+// keepID returns the id as bytes that are valid until the next call.
+func (b *batch) keepID(id string) []byte {
+	b.id = append(b.id[:0], id...)
+	return b.id
+}
+
+func (b *batch) offerEvent(r *reader, e *ringbuf.Event, id []byte, inState bool) bool {
+	b.item = Item{Kind: ItemEvent, Event: *e, InState: inState}
+	if !b.offer(r, id) {
+		return false
+	}
+	r.atOriginID = e.OwnID && !inState && !r.merged
+	b.delivered++
+	return true
+}
+
+func (b *batch) offerControl(r *reader, kind string, data any, id string) bool {
+	b.item = Item{Kind: ItemControl, Type: kind, Data: mustJSON(data)}
+	return b.offer(r, b.keepID(id))
+}
+
+func (b *batch) offerProgress(r *reader, id string) bool {
+	b.item = Item{Kind: ItemProgress}
+	return b.offer(r, b.keepID(id))
+}
+
+// offer encodes b.item, and reports whether it fits. id resumes the reader's topic after it.
+func (b *batch) offer(r *reader, id []byte) bool {
+	b.item.Topic, b.item.ID = r.sub.topic.name, id
+	if r.merged {
+		last := r.last
+		r.last = id
+		b.places = b.merge.appendPlaces(b.places[:0], b.index)
+		b.item.ID, r.last = b.places, last
+	}
+	before := len(b.text)
+	b.text = b.encoder.Append(b.text, &b.item)
+	if before > 0 && len(b.text) > max(b.max, before) || b.page != nil && !b.page.accept(&b.item, b.index) {
+		b.text = b.text[:before]
+		return false
+	}
+	if r.atOriginID = false; r.merged || b.page != nil {
+		r.last = append(r.last[:0], id...)
+	}
+	return true
+}

@@ -1,0 +1,143 @@
+package topic
+
+import (
+	"math"
+	"slices"
+
+	"freshet/ringbuf"
+)
+
+// A selector chooses the events of a log that a client gets. The zero selector chooses all, at once.
+type selector struct {
+	filter *ringbuf.KeyFilter // nil = all events, with or without a key
+	pace   *pace              // nil = none
+}
+
+// horizon returns how far the client may read now, and the beat of its pace; nil = it has none.
+func (s *selector) horizon(ring *ringbuf.Ring) (*selection, ringbuf.Cursor) {
+	if s.pace == nil {
+		return nil, ring.Latest()
+	}
+	beat := s.pace.selection.Load()
+	if beat == nil || beat.ring != ring {
+		return nil, ringbuf.Cursor{} // wait for the next beat
+	}
+	return beat, ringbuf.CursorAfter(beat.recent.end())
+}
+
+// fetch fills dst with the next events that pass the filter, and moves c behind them. If such an
+// event is evicted, it returns lost and leaves c.
+func (s *selector) fetch(ring *ringbuf.Ring, beat *selection, c *ringbuf.Cursor, upTo ringbuf.Cursor, dst []ringbuf.Event) (events []ringbuf.Event, lost bool) {
+	if s.filter != nil {
+		events, lost = ring.Select(s.filter, c, upTo, dst)
+		return events, lost && len(events) == 0
+	}
+	for len(dst) < cap(dst) && c.Seq() < upTo.Seq() {
+		next := *c
+		if beat != nil {
+			next = ringbuf.CursorAfter(min(beat.next(c.Seq()), upTo.Seq()) - 1)
+		}
+		e, _, ok := ring.Step(&next)
+		if !ok {
+			return dst, len(dst) == 0
+		}
+		dst, *c = append(dst, e), next
+	}
+	return dst, false
+}
+
+// fetchCompacted is fetch for a paced client whose events are evicted. It wants only the newest
+// event of each key, and the state still has those.
+func (s *selector) fetchCompacted(ring *ringbuf.Ring, c *ringbuf.Cursor, upTo ringbuf.Cursor, bytes int) (events []ringbuf.Event, lost bool) {
+	upTo = ringbuf.CursorAfter(min(upTo.Seq(), ring.Oldest().Seq()))
+	if upTo.Seq() <= c.Seq() || s.missedUnkeyed(ring, *c) {
+		return nil, true
+	}
+	events, _, lost = ring.Changes(c, ringbuf.StateQuery{Filter: s.filter, Since: *c, UpTo: upTo, Bytes: bytes})
+	return events, lost
+}
+
+// missed reports whether an event after c that passes the filter may be evicted.
+func (s *selector) missed(ring *ringbuf.Ring, c ringbuf.Cursor) bool {
+	return c.Seq() < ring.Oldest().Seq() && (s.filter == nil || ring.Missed(s.filter, c))
+}
+
+// noKeys selects only control events.
+var noKeys = ringbuf.NewKeySet(nil, nil)
+
+// missedUnkeyed is missed for the events that the state cannot make up for.
+func (s *selector) missedUnkeyed(ring *ringbuf.Ring, c ringbuf.Cursor) bool {
+	if s.filter != nil {
+		return ring.Missed(noKeys.Filter(), c)
+	}
+	return ring.MissedUnkeyed(c)
+}
+
+// skipsUnkeyed reports whether a jump of the cursor loses an event that the state cannot make up for.
+func (s *selector) skipsUnkeyed(ring *ringbuf.Ring, from, to ringbuf.Cursor) bool {
+	for c := from; c.Seq() < to.Seq(); {
+		if e, _, ok := ring.Step(&c); ok {
+			if key, _ := ringbuf.KeyOf(e.Body); len(key) == 0 && (s.filter == nil || ringbuf.IsControl(e.Body)) {
+				return true
+			}
+		}
+	}
+	return s.missedUnkeyed(ring, from)
+}
+
+// skipOthers returns the place before the next event that passes the filter, or the head.
+func (s *selector) skipOthers(ring *ringbuf.Ring, c ringbuf.Cursor) ringbuf.Cursor {
+	if s.filter == nil {
+		return c
+	}
+	var room [1]ringbuf.Event
+	if events, _ := ring.Select(s.filter, &c, ring.Latest(), room[:0]); len(events) > 0 {
+		return ringbuf.CursorAfter(events[0].At.Seq - 1)
+	}
+	return c
+}
+
+// lastSelected returns the place before the newest n events that pass the filter.
+func (s *selector) lastSelected(ring *ringbuf.Ring, n int) ringbuf.Cursor {
+	if s.filter == nil || n <= 0 || n >= ring.Len() {
+		return ring.Last(n)
+	}
+	var seqs []uint64
+	var room [64]ringbuf.Event
+	for c, head := ring.Oldest(), ring.Latest(); c.Seq() < head.Seq(); {
+		events, lost := ring.Select(s.filter, &c, head, room[:0])
+		for i := range events {
+			seqs = append(seqs, events[i].At.Seq)
+		}
+		if lost {
+			c = ringbuf.CursorAfter(max(c.Seq()+1, ring.Oldest().Seq()))
+		}
+	}
+	if len(seqs) < n {
+		return ring.Oldest()
+	}
+	return ringbuf.CursorAfter(seqs[len(seqs)-n] - 1)
+}
+
+// bridge finds the place of an id whose successors are evicted, if none of them passed the filter.
+// An origin's id is accepted only after linearAfter: the id of an event that was merged after a
+// partition does not say what else the client has seen.
+func (s *selector) bridge(ring *ringbuf.Ring, id string, linearAfter uint64) (at ringbuf.Cursor, ok bool) {
+	if s.filter == nil {
+		return at, false
+	}
+	at, ok = ring.Locate(id)
+	isPosition := id == firstPlace || ok && ring.Before(at).String() == id
+	switch {
+	case id == firstPlace:
+		at, ok = ringbuf.Cursor{}, true
+	case !ok: // the last event of a quiet key is still in the state
+		const searched = 256 << 10 // bytes
+		query := ringbuf.StateQuery{Filter: s.filter, UpTo: ringbuf.CursorAfter(math.MaxUint64), Bytes: searched}
+		events, _, _ := ring.Changes(new(ringbuf.Cursor), query)
+		if i := slices.IndexFunc(events, func(e ringbuf.Event) bool { return string(e.ID) == id }); i >= 0 {
+			at, ok = ringbuf.CursorAfter(events[i].At.Seq), true
+		}
+	}
+	return at, ok && (isPosition || at.Seq() > linearAfter) && at.Seq() < ring.Oldest().Seq() && !s.missed(ring, at)
+}

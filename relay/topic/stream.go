@@ -1,0 +1,257 @@
+package topic
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+
+	"freshet/origin/sse"
+	"freshet/relay/clients"
+	"freshet/relay/internal/fanout"
+	"freshet/relay/push"
+	"freshet/ringbuf"
+)
+
+// A Stream is the push.Body of a subscription. It has no queue: if its client does not read, its
+// readers do not move. One goroutine at a time calls its methods.
+type Stream struct {
+	merge
+	set     *Set
+	holder  *clients.Holder // for Config.Left, once for each topic
+	encoder Encoder
+
+	wakeFilter *fanout.Filter
+	charge     filterCharge
+
+	plain *Subscriber  // of a stream that sends the ring's bytes as they are; else nil
+	sum   *ringbuf.Sum // of the text of a gzip stream; else nil
+
+	unsent
+	loop uint8 // for its counters
+}
+
+// unsent is the end of an item that did not fit. It is sent before anything else.
+type unsent struct {
+	rest   []byte
+	copied int32 // bytes that rest has taken from Set.copies
+	sent   int32 // bytes of the item that were sent, if its rest was not copied
+}
+
+// open encodes the opening block, and freshet.end for the topics that are over already.
+func (s *Stream) open(parts []Part) {
+	quiet := parts[0].From.Quiet
+	it := Item{Kind: ItemOpen, ID: s.appendPlaces(nil, 0), Retry: s.set.config.Retry()}
+	if !quiet {
+		it.Type = sse.TypeOpen
+	}
+	s.rest = s.encoder.Append(make([]byte, 0, 64+len(it.ID)), &it)
+	for i, p := range parts {
+		if p.Pending == nil && !quiet {
+			it = Item{Kind: ItemControl, Topic: p.Topic, ID: s.appendPlaces(nil, i), Type: sse.TypeEnd, Data: mustJSON(about{Topic: p.Topic})}
+			s.rest = s.encoder.Append(s.rest, &it)
+		}
+	}
+	if len(s.readers) == 1 {
+		s.readers[0].last = nil
+	}
+}
+
+// Start implements push.Body.
+func (s *Stream) Start(loop int) {
+	s.loop = uint8(loop % loopCounters)
+	for i := range s.readers {
+		if sub := s.readers[i].sub; sub != nil {
+			sub.flags = sub.flags&^loopMask | flags(s.loop)
+		}
+	}
+}
+
+// Next returns the next items, as many as fit. Only an item that exceeds max by itself is split.
+func (s *Stream) Next(max int) (p []byte, end bool) {
+	switch {
+	case len(s.rest) > 0:
+		p = s.nextRest(max)
+	case s.ending != notEnding:
+	case s.sent > 0:
+		p = s.nextPart(max)
+	default:
+		for again := true; again; {
+			if p, again = s.nextItems(max); again {
+				p, again = s.nextRun(max)
+			}
+		}
+	}
+	if len(p) > 0 {
+		s.counters().bytes.Add(uint64(len(p)))
+	}
+	return p, s.ending != notEnding && (len(p) == 0 || !s.InItem())
+}
+
+// nextItems encodes a batch. If that is empty, run says whether the ring's bytes come next.
+func (s *Stream) nextItems(max int) (p []byte, run bool) {
+	b := newBatch(&s.merge, s.encoder, max)
+	defer b.release()
+	b.takesRuns = s.plain != nil
+	var before gzipPlace
+	if s.sum != nil {
+		before = s.gzipPlace()
+		b.max -= gzipFraming
+	}
+	result := s.read(b)
+	if s.ending != notEnding {
+		b.item = Item{Kind: ItemClose, Ending: s.ending}
+		if s.ending != EndingTopic && s.ending != EndingLoss {
+			b.item.Retry = s.set.config.Retry()
+		}
+		b.text = s.encoder.Append(b.text, &b.item)
+	}
+	if b.delivered > 0 {
+		s.counters().events.Add(uint64(b.delivered))
+	}
+	if p = b.text; s.sum != nil {
+		p = s.frameGzip(before, p)
+	}
+	if len(p) == 0 {
+		return nil, result == readRun
+	}
+	if len(p) > max {
+		p = s.split(p, max)
+	}
+	return bytes.Clone(p), false
+}
+
+// split returns the first max bytes of a text and keeps the rest. If such copies take too much
+// memory the stream ends, and its client resumes before the item. A plain stream keeps the rest
+// regardless: it gets here only until it has reached the log.
+func (s *Stream) split(text []byte, max int) []byte {
+	const free = 512 // bytes that any stream may hold
+	switch rest := text[max:]; {
+	case len(rest) <= free || s.plain != nil:
+		s.rest = bytes.Clone(rest)
+	case s.set.copies.take(len(rest)):
+		s.rest, s.copied = bytes.Clone(rest), int32(len(rest))
+	default:
+		s.ending, s.sent = EndingLoss, int32(max)
+	}
+	return text[:max]
+}
+
+// nextRun returns the ring's bytes at the cursor of a plain stream, unless they were just evicted.
+//
+// If an event does not fit, its rest is copied, so that the client gets all of it even if the ring
+// evicts it meanwhile. Beyond the budget for copies, the rest is read from the ring later.
+func (s *Stream) nextRun(max int) (p []byte, lost bool) {
+	r, sub := &s.readers[0], s.plain
+	var next run
+	if sub.peek(&next, r.ring, max, s.sum != nil); next.events == 0 {
+		return nil, next.blocked
+	}
+	r.unread = notUnread
+	if p = next.bytes; len(p) > max {
+		if !s.set.copies.takeSpare(len(p) - max) {
+			return s.nextPart(max), false
+		}
+		p, s.rest, s.copied = p[:max], bytes.Clone(p[max:]), int32(len(p)-max)
+	}
+	sub.take(&next, r.ring, r.live)
+	return p, false
+}
+
+// nextPart returns the next part of the event at the cursor. If that is gone, the stream ends.
+func (s *Stream) nextPart(max int) (p []byte) {
+	sub, ring := s.plain, s.readers[0].ring
+	next, done := run{cursor: sub.cursor, gzip: sub.gzip, events: 1, zipped: s.sum != nil}, false
+	if next.zipped { // in its stored form, since the compressed one can change meanwhile
+		p, done, _ = next.gzip.Part(ring, &next.cursor, int(s.sent), max)
+	} else if e, _, ok := ring.Step(&next.cursor); ok {
+		p = e.Wire[s.sent:]
+		p, done = p[:min(len(p), max)], len(p) <= max
+	}
+	if s.sent += int32(len(p)); done {
+		s.sent = 0
+		sub.take(&next, ring, false)
+	} else if len(p) == 0 {
+		s.ending = EndingLoss
+	}
+	return p
+}
+
+func (s *Stream) nextRest(max int) []byte {
+	p := s.rest[:min(max, len(s.rest))]
+	if s.rest = s.rest[len(p):]; len(s.rest) == 0 {
+		s.dropRest()
+	}
+	return p
+}
+
+func (s *Stream) dropRest() {
+	if s.copied > 0 {
+		s.set.copies.give(int(s.copied))
+	}
+	s.rest, s.copied = nil, 0
+}
+
+// InItem reports whether the stream stands inside an item, so that nothing else may be sent.
+func (s *Stream) InItem() bool { return len(s.rest) > 0 || s.sent > 0 }
+
+// Heartbeat implements push.Body. On a filtered stream it can also bring the client's id up to date.
+func (s *Stream) Heartbeat(max int) []byte {
+	p := s.encoder.Heartbeat()
+	if len(p) > max || s.InItem() || s.ending != notEnding {
+		return nil
+	}
+	if r := &s.readers[0]; r.needsPosition() {
+		b := newBatch(&s.merge, s.encoder, max)
+		defer b.release()
+		b.text = append(b.text, p...)
+		b.offerProgress(r, r.place())
+		return bytes.Clone(b.text)
+	}
+	return p
+}
+
+// WantsReconnect implements push.WantsReconnect: on the same connection, the client would come back
+// to this relay.
+func (s *Stream) WantsReconnect() bool { return s.ending == EndingRebalance }
+
+// Describe says for push.Slow whose stream it is. It names the first topic that has not ended.
+func (s *Stream) Describe() (client, topic string) {
+	for i := range s.readers {
+		if sub := s.readers[i].sub; sub != nil {
+			return sub.Describe()
+		}
+	}
+	return clientOf(s.holder), ""
+}
+
+func clientOf(h *clients.Holder) string {
+	if network := h.Network(); network.IsValid() {
+		return strings.TrimSuffix(network.String(), "/32")
+	}
+	return ""
+}
+
+// Close removes the client from all topics.
+func (s *Stream) Close(cause error) {
+	if s.sum != nil {
+		s.closeGzip()
+	}
+	s.leave()
+	s.dropRest()
+	s.charge.release()
+	why := leftGone
+	switch {
+	case s.ending != notEnding:
+		why = leftBy[s.ending]
+	case errors.Is(cause, push.ErrShutdown):
+		why = leftStopped
+	case errors.Is(cause, push.ErrStalled):
+		why = leftStalled
+	}
+	s.set.metrics.left(why)
+	for range s.readers {
+		s.set.config.Left(s.holder)
+	}
+}
+
+func (s *Stream) counters() *delivered { return &s.set.metrics.delivered[s.loop] }

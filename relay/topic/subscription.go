@@ -1,0 +1,258 @@
+package topic
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"freshet/relay/clients"
+	"freshet/relay/push"
+	"freshet/ringbuf"
+)
+
+// A Request says what a client wants to read.
+type Request struct {
+	Parts []Part          // at least one, with valid names; the Subscription takes over the slice
+	Keys  *ringbuf.KeySet // nil = no filter
+	Added *ringbuf.KeySet // those of Keys whose values come first, followed by freshet.keys; nil = none
+	Every time.Duration   // the shortest time between two batches; 0 = no pace
+
+	Client  netip.Addr
+	Filters *clients.Quota // limits the memory of filters, in units of FilterUnit; nil = no limit
+}
+
+// A Part is one topic of a stream.
+type Part struct {
+	Topic   string
+	From    Start
+	Pending *Pending // after Finish; nil = the topic has ended, and the client has seen all of it
+	Login   Login    // the stream ends with it; nil = there is none
+}
+
+// A Refusal says why a Request gets no stream.
+type Refusal struct {
+	Topic string // "" = it concerns the whole request
+	// Err is ErrEnded, ErrErased, ErrGap, ErrNoLog, ErrFilters, an error of Set.Join, or one of the
+	// Upstream.
+	Err error
+}
+
+// A Subscription is a Request on its way to a response:
+//
+//	Set.Subscribe ─▶ Waits, until it is false ─▶ Finish ─▶ SSE | Stream | Page | Leave
+//
+// It waits without a goroutine: its waker is woken when Waits should be called again. One goroutine
+// at a time calls its methods.
+type Subscription struct {
+	set     *Set
+	parts   []Part
+	keys    *ringbuf.KeySet
+	known   *ringbuf.KeySet // keys without Request.Added; nil = none were added
+	every   time.Duration
+	charge  filterCharge
+	refusal *Refusal
+
+	gap, partial bool
+}
+
+// Probe returns the Refusal that a request is certain to get, if any. It creates no topic.
+func (s *Set) Probe(req *Request) *Refusal {
+	open := false
+	for _, p := range req.Parts {
+		err := s.Over(p.Topic, p.From)
+		if err != nil && len(req.Parts) == 1 {
+			return &Refusal{p.Topic, err}
+		}
+		open = open || err == nil
+	}
+	if !open {
+		return &Refusal{Err: ErrEnded}
+	}
+	return nil
+}
+
+// Subscribe joins the topics of a request. The caller has decided that the client may read them.
+func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
+	sub := &Subscription{set: s, parts: req.Parts, keys: req.Keys, every: req.Every}
+	sub.charge = filterCharge{quota: req.Filters, client: req.Client}
+	if err := sub.charge.resize(req.Keys, len(req.Parts)); err != nil {
+		sub.refusal = &Refusal{Err: err}
+	}
+	if req.Keys != nil && req.Added != nil {
+		sub.known = withoutKeys(req.Keys, req.Added)
+	}
+	for i := 0; i < len(sub.parts) && sub.refusal == nil; i++ {
+		p := &sub.parts[i]
+		err := s.Over(p.Topic, p.From)
+		if err == nil {
+			p.Pending, err = s.Join(p.Topic, p.From, req.Client, waker)
+		}
+		if err != nil {
+			sub.fail(p, err)
+			continue
+		}
+		p.Pending.ReachBack()
+		if p.Pending.filter = filterOf(req.Keys); sub.known != nil && p.From.After != "" {
+			p.Pending.filter = sub.known.Filter() // the history of the added keys is not wanted
+		}
+	}
+	return sub
+}
+
+// fail refuses the request because of one topic, unless a stream of several can say that it ended.
+func (sub *Subscription) fail(p *Part, err error) {
+	over := err == ErrEnded || err == ErrErased
+	var upstream interface{ HTTPStatus() int }
+	if errors.As(err, &upstream) {
+		over = slices.Contains([]int{204, 404, 410}, upstream.HTTPStatus())
+	}
+	if sub.refusal == nil && (!over || len(sub.parts) == 1) {
+		sub.refusal = &Refusal{p.Topic, err}
+	}
+}
+
+// Waits reports whether a topic is not ready yet.
+func (sub *Subscription) Waits() bool {
+	return sub.refusal == nil && slices.ContainsFunc(sub.parts, func(p Part) bool { return p.Pending != nil && p.Pending.Waits() })
+}
+
+// Finish ends the waiting. Call it once. After a Refusal call Leave; Page also works after ErrEnded.
+func (sub *Subscription) Finish() *Refusal {
+	open := false
+	for i := range sub.parts {
+		p := &sub.parts[i]
+		if p.Pending == nil {
+			continue
+		}
+		if err := p.Pending.Finish(); err != nil {
+			p.Pending.Leave()
+			p.Pending = nil
+			sub.fail(p, err)
+		} else {
+			open = true
+		}
+	}
+	if !open && sub.refusal == nil {
+		sub.refusal = &Refusal{Err: ErrEnded}
+	}
+	return sub.refusal
+}
+
+// Leave ends a finished subscription without a response.
+func (sub *Subscription) Leave() {
+	for _, p := range sub.parts {
+		if p.Login != nil {
+			p.Login.Release()
+		}
+		if p.Pending != nil {
+			p.Pending.Leave()
+		}
+	}
+	sub.charge.release()
+}
+
+// Shares reports whether an SSE stream sends the log's bytes unchanged. Only then can it be compressed.
+func (req *Request) Shares() bool { return len(req.Parts) == 1 && req.Keys == nil && req.Every == 0 }
+
+// SSEOptions are the variants of a stream of Server-Sent Events.
+type SSEOptions struct {
+	Gzip bool // only if Request.Shares
+	Bare bool // for a client without control events: omit all blocks without data
+}
+
+// SSE returns the stream as Server-Sent Events. The caller gives it to an engine, with Fanouts. When
+// it ends, Config.Left gets holder once for each topic.
+func (sub *Subscription) SSE(holder *clients.Holder, o SSEOptions) push.Body {
+	encoder := sseEncoder{o.Bare}
+	if req := (Request{Parts: sub.parts, Keys: sub.keys, Every: sub.every}); !req.Shares() {
+		return sub.Stream(holder, encoder)
+	}
+	s := idleStreams.Get().(*Stream)
+	if !o.Gzip {
+		s.plain = &Subscriber{stream: s}
+		sub.begin(s, holder, encoder)
+		return s.plain
+	}
+	zipped := &gzipSubscriber{Subscriber: Subscriber{stream: s}}
+	s.plain, s.sum = &zipped.Subscriber, &zipped.sum
+	sub.begin(s, holder, encoder)
+	s.openGzip()
+	return zipped
+}
+
+// Stream is SSE for any wire format.
+func (sub *Subscription) Stream(holder *clients.Holder, encoder Encoder) *Stream {
+	s := &Stream{merge: merge{readers: make([]reader, len(sub.parts))}}
+	sub.begin(s, holder, encoder)
+	return s
+}
+
+func (sub *Subscription) begin(s *Stream, holder *clients.Holder, encoder Encoder) {
+	s.set, s.holder, s.encoder = sub.set, holder, encoder
+	s.charge, s.wakeFilter = sub.charge, wakeFilterOf(sub.keys)
+	sub.enter(&s.merge, holder, s.plain)
+	for i := range s.readers {
+		if r := &s.readers[i]; r.sub != nil && sub.every > 0 {
+			r.pace = r.sub.topic.pace(sub.every)
+		}
+	}
+	s.open(sub.parts)
+}
+
+// enter puts a reader at the beginning of each topic. plain is the Subscriber to use; nil = new ones.
+func (sub *Subscription) enter(m *merge, holder *clients.Holder, plain *Subscriber) {
+	rank, told := sub.set.drain.drawRank(), new(int64)
+	for i, p := range sub.parts {
+		r := &m.readers[i]
+		if r.merged = len(sub.parts) > 1; p.Pending == nil {
+			r.last = []byte(sub.set.idAfterEnd(p.Topic, p.From))
+			continue
+		}
+		if r.sub = plain; plain == nil {
+			r.sub = new(Subscriber)
+		}
+		r.sub.topic, r.sub.holder, r.sub.rank = p.Pending.topic, holder, rank
+		if p.Login != nil {
+			r.sub.topic.logins.add(r.sub, p.Login, told)
+		}
+		b := p.Pending.beginning.Load()
+		r.enter(b, p.Pending.from)
+		if sub.known == nil {
+			r.setFilter(p.Pending.filter)
+		} else {
+			r.setFilter(sub.keys.Filter())
+			if r.keysAck = true; r.state == nil {
+				r.oweAdded(sub.known)
+			} else {
+				r.restartState()
+			}
+		}
+		sub.gap = sub.gap || b.gap != ""
+		sub.partial = sub.partial || r.state != nil && r.ring.Partial()
+	}
+}
+
+// HasGap reports whether the stream, once made, begins with a gap.
+func (sub *Subscription) HasGap() bool { return sub.gap }
+
+// IsPartial reports whether the stream, once made, begins with a state that has lost keys.
+func (sub *Subscription) IsPartial() bool { return sub.partial }
+
+// Fanouts returns what wakes the stream in an engine.
+func (sub *Subscription) Fanouts(e push.Engine) (all []push.Fanout) {
+	for _, p := range sub.parts {
+		if p.Pending != nil {
+			all = append(all, p.Pending.Fanout(e, sub.every))
+		}
+	}
+	return all
+}
+
+// Begin is Subscription.SSE for topics that were joined one by one. every is the pace; 0 = none. gap
+// reports whether the client has missed events.
+func (s *Set) Begin(parts []Part, holder *clients.Holder, every time.Duration) (stream push.Body, gap bool) {
+	sub := Subscription{set: s, parts: parts, every: every}
+	stream = sub.Stream(holder, sseEncoder{})
+	return stream, sub.gap
+}
