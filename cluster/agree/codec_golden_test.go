@@ -1,0 +1,69 @@
+package agree
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+)
+
+// goldenMessage is one line of a golden file: a message's fields by name, and its bytes in hex.
+type goldenMessage struct {
+	Type   string
+	Fields json.RawMessage
+	Bytes  string
+}
+
+// checkGolden holds the codec to a file in both directions, and returns the kinds in it.
+func checkGolden(t *testing.T, path string, protocols ...uint8) map[uint8]bool {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := map[uint8]bool{}
+	for line := range strings.Lines(string(text)) {
+		var golden goldenMessage
+		if err := json.Unmarshal([]byte(line), &golden); err != nil {
+			t.Fatal(err)
+		}
+		b, _ := hex.DecodeString(golden.Bytes)
+		got, err := ParseMessage(b, 0)
+		if err != nil || reflect.TypeOf(got).Name() != golden.Type {
+			t.Fatalf("%s reads as %T, %v", golden.Type, got, err)
+		}
+		fields := reflect.New(reflect.TypeOf(got))
+		if err := json.Unmarshal(golden.Fields, fields.Interface()); err != nil {
+			t.Fatal(err)
+		}
+		want := fields.Elem().Interface().(Message)
+		if d := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmp.Exporter(func(reflect.Type) bool { return true })); d != "" {
+			t.Errorf("%s: %s", golden.Type, d)
+		}
+		for _, protocol := range protocols {
+			if got := hex.EncodeToString(AppendMessageFor(nil, want, protocol)); got != golden.Bytes {
+				t.Errorf("%s in protocol %d:\n got %s\nwant %s", golden.Type, protocol, got, golden.Bytes)
+			}
+		}
+		seen[kinds[reflect.TypeOf(got)]] = true
+	}
+	return seen
+}
+
+// The codec of release b169046 wrote this file. It never changes.
+func TestGoldenProtocol1(t *testing.T) {
+	if seen := checkGolden(t, "testdata/protocol1.jsonl", Protocol1, Protocol2); len(seen) != lastProtocol1Kind {
+		t.Errorf("the file has %d kinds, want %d", len(seen), lastProtocol1Kind)
+	}
+	for _, m := range everyMessage() {
+		if b := AppendMessageFor(nil, m, Protocol1); len(b) > 0 {
+			if _, err := ParseMessage(b, 0); err != nil || b[0] > lastProtocol1Kind {
+				t.Errorf("%T goes to an outdated relay as %x: %v", m, b, err)
+			}
+		}
+	}
+}
