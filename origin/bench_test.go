@@ -158,11 +158,11 @@ func BenchmarkSource(b *testing.B) {
 		}
 		p := s.newPull("t", s.URLs, "")
 		start := time.Now()
-		p.decoder.Reset("")
+		body := NewStreamReader(io.NopCloser(bytes.NewReader(stream)), FormatSSE, Request{})
 		if err := p.begin(b.Context(), true); err != nil {
 			b.Fatal(err)
 		}
-		if err := p.read(b.Context(), bytes.NewReader(stream)); err != io.EOF || sink.n != n {
+		if err := p.read(b.Context(), b.Context(), body); err != io.EOF || sink.n != n {
 			b.Fatal(err, sink.n)
 		}
 		pulling += time.Since(start)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"sync"
 
 	"freshet/origin/sse"
 )
@@ -19,8 +18,9 @@ type batch struct {
 }
 
 type group struct {
-	topic  string
-	events []sse.Event
+	topic    string
+	events   []sse.Event
+	restates Restatement
 }
 
 func (b *batch) has(topic string) bool {
@@ -28,11 +28,22 @@ func (b *batch) has(topic string) bool {
 	return has
 }
 
-func (b *batch) add(topic string, e sse.Event) {
+// restate marks the topic's events, if it has any.
+func (b *batch) restate(topic string, r Restatement) {
+	if i, ok := b.index[topic]; ok {
+		b.groups[i].restates = r
+	}
+}
+
+// add adds an event to the batch. Only follow moves the batch's place, so a flush in the middle of a
+// message leaves the cursor before that message.
+func (p *pull) add(topic string, e sse.Event) {
+	b := &p.batch
+	e.Topic = ""
 	i, ok := b.index[topic]
 	if !ok {
 		if b.index == nil {
-			b.index = make(map[string]int)
+			b.index, b.place = make(map[string]int), p.cursor
 		}
 		i = len(b.groups)
 		b.groups = append(b.groups, group{topic: topic})
@@ -50,18 +61,14 @@ func (p *pull) flush(ctx context.Context) (err error) {
 	}
 	p.batch = batch{}
 	written := make([]written, len(groups))
-	var all sync.WaitGroup
-	for i, g := range groups {
-		all.Go(func() { written[i] = p.write(ctx, g) })
-	}
-	all.Wait()
+	concurrently(len(groups), func(i int) { written[i] = p.write(ctx, groups[i]) })
 	for i, g := range groups {
 		if failure := p.settle(ctx, g, written[i]); failure != nil {
 			err = failure
 		}
 	}
 	if err != nil {
-		p.partial = place
+		p.partial = p.lastID
 		return err
 	}
 	p.served = true
@@ -77,6 +84,10 @@ type written struct {
 }
 
 func (p *pull) write(ctx context.Context, g group) (w written) {
+	if g.restates != (Restatement{}) {
+		w.count, w.id, w.err = p.source.Store.Restate(ctx, g.topic, g.events, g.restates)
+		return w
+	}
 	w.count, w.id, w.err = p.source.Sink.Append(ctx, g.topic, g.events)
 	return w
 }
@@ -109,9 +120,9 @@ func (p *pull) settle(ctx context.Context, g group, w written) error {
 			return nil
 		}
 		refused, rest := &left[0], left[1:]
-		metrics.dropped[droppedRefused].Inc()
+		p.drop(droppedRefused, w.err)
 		p.log.Warn("event refused", "id", refused.ID, "error", w.err)
-		if w.count > 0 {
+		if w.count > 0 && p.source.Mapper == nil {
 			last = cmp.Or(g.events[w.count-1].ID, last)
 		}
 		if err := p.gap(ctx, g.topic, hole{last, "", gapRefused}); err != nil {
@@ -121,7 +132,7 @@ func (p *pull) settle(ctx context.Context, g group, w written) error {
 		if len(rest) == 0 {
 			return nil
 		}
-		g.events = rest
+		g.events, g.restates = rest, Restatement{} // the state is not complete
 		w = p.write(ctx, g)
 	}
 }
@@ -137,7 +148,10 @@ func (p *pull) committed(topic string, events []sse.Event, id string) {
 	}
 	metrics.events.Add(float64(len(events)))
 	p.newest = id
-	if last := events[len(events)-1].ID; last != "" && id != last {
+	if p.unread != nil && len(p.unread) < maxNamed {
+		p.unread[topic] = id
+	}
+	if last := events[len(events)-1].ID; last != "" && id != last && p.source.Mapper == nil {
 		metrics.replaced.Inc()
 		if !p.replaced { // log it once for each connection
 			p.replaced = true

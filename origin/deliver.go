@@ -1,10 +1,12 @@
 package origin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"freshet/origin/sse"
@@ -13,17 +15,22 @@ import (
 // errTopicEnded says that the only topic of a pull has ended here.
 var errTopicEnded = errors.New("the topic has ended here")
 
+var errForeignTopic = errors.New("the event names no valid topic below the feed's prefix")
+
 // deliveryState is what a pull knows about the events that it has delivered. It belongs to the goroutine in run.
 type deliveryState struct {
-	everOpen bool
-	served   bool   // this connection brought an event
-	newest   string // the id of the log's newest event when this pull last wrote to it
-	doubted  bool   // cursor may be the relay's id, which the origin does not know; see madeByRelay
+	everOpen  bool
+	announced bool   // opened was called for this connection
+	explained bool   // the log has said why an item was dropped
+	served    bool   // this connection brought an event
+	newest    string // the id of the log's newest event when this pull last wrote to it
+	doubted   bool   // cursor may be the relay's id, which the origin does not know; see madeByRelay
 
 	// After a reconnect, the origin may repeat events.
 	repeats  *repeats
 	resuming bool   // repeats can still come
 	overlap  bool   // some have come
+	lastID   string // of the newest event that had one, a repeat or not
 	partial  string // if a commit failed for some topics: the last id of its events. Repeats can come until then
 	replaced bool   // the log has replaced an id of this connection
 	misnamed bool   // this connection has named an invalid topic
@@ -32,19 +39,20 @@ type deliveryState struct {
 	topics   namedTopics // that had events
 	others   bool        // an earlier pull brought events to topics that this one does not know
 	hole     hole        // the gap that those topics get before their next event; without a reason, they get none
-	skipped  uint64      // how many of the decoder's skipped events are reported
 	sequence sequence
 
-	batch batch // events that were read together and are not committed yet
+	unread map[string]string // by topic, the id of the last commit since its state was read; nil = states are not read
+	mapped []sse.Event       // the events of the current message
+	batch  batch             // events that were read together and are not committed yet
 }
 
 // begin is called when a connection is made.
 func (p *pull) begin(ctx context.Context, resumed bool) error {
 	p.everOpen = true
 	p.resuming, p.overlap, p.replaced, p.misnamed = true, false, false, false
-	p.skipped, p.batch = 0, batch{}
+	p.batch = batch{}
 	p.repeats.begin()
-	if !resumed && len(p.topics.met) > 0 {
+	if !resumed && p.source.can.Poll == 0 && (len(p.topics.met) > 0 || p.others) {
 		// Nobody knows what the origin has sent in the meantime.
 		return p.gap(ctx, p.topic, hole{p.cursor, "", gapNoID})
 	}
@@ -59,9 +67,6 @@ func (p *pull) resumeEarlier() {
 		return
 	}
 	p.others = true
-	if p.cursor == "" {
-		p.hole.reason = gapNoID
-	}
 }
 
 // deliver adds an event to the batch. After an error the caller must reconnect.
@@ -69,7 +74,7 @@ func (p *pull) deliver(ctx context.Context, e *sse.Event) error {
 	metrics := p.source.Metrics
 	topic := p.address(e)
 	if topic == "" && (e.Topic != "" || !e.Control()) {
-		metrics.dropped[droppedAddress].Inc()
+		p.drop(droppedAddress, errForeignTopic)
 		return nil
 	}
 	if e.Control() {
@@ -84,25 +89,11 @@ func (p *pull) deliver(ctx context.Context, e *sse.Event) error {
 		}
 		p.doubted = false
 	}
-	if p.source.Open != nil && p.repeats.has(topic, e) { // in a log, only one record has this id
+	across := p.resuming
+	p.lastID = cmp.Or(e.ID, p.lastID)
+	if p.isRepeat(topic, e) {
 		metrics.repeats.Inc()
 		return nil
-	}
-	across := p.resuming
-	if p.resuming {
-		if e.ID == p.partial {
-			p.partial = ""
-		}
-		if p.repeats.known(topic, e, func() bool { return p.source.Log != nil && p.source.Log.Holds(topic, *e) }) {
-			// The cursor stays: it is already after this event.
-			p.overlap, p.served = true, true
-			metrics.repeats.Inc()
-			return nil
-		}
-		if e.ID != "" { // otherwise it can be a greeting
-			p.repeats.finish(topic)
-			p.resuming = p.partial != ""
-		}
 	}
 	if jumped := p.sequence.observe(e.ID); jumped > 0 && across {
 		metrics.jumps.Inc()
@@ -114,9 +105,8 @@ func (p *pull) deliver(ctx context.Context, e *sse.Event) error {
 			return err
 		}
 	}
-	own := e.Clone()
-	own.Topic = ""
-	p.batch.add(topic, own)
+	p.health.report(nil)
+	p.add(topic, *e)
 	return nil
 }
 
@@ -125,7 +115,8 @@ func (p *pull) address(e *sse.Event) string {
 	if p.topic != "" {
 		return p.topic
 	}
-	if !strings.HasPrefix(e.Topic, p.source.Prefix) {
+	below := func(prefix string) bool { return strings.HasPrefix(e.Topic, prefix) }
+	if e.Topic == "" || !slices.ContainsFunc(p.source.prefixes, below) && !slices.Contains(p.source.names, e.Topic) {
 		return ""
 	}
 	topic, err := sse.ParseTopic(e.Topic)
@@ -162,34 +153,22 @@ func (p *pull) control(ctx context.Context, topic string, e *sse.Event) error {
 		p.topics.forget(topic)
 		return nil
 	}
-	p.source.Metrics.dropped[droppedReserved].Inc()
+	p.drop(droppedReserved, fmt.Errorf("the type %q is reserved", e.Type))
 	return nil
-}
-
-// reportSkipped reports a gap if the decoder has skipped an event.
-func (p *pull) reportSkipped(ctx context.Context) error {
-	if p.decoder.Skipped() == p.skipped {
-		return nil
-	}
-	if err := p.flush(ctx); err != nil { // the events before it
-		return err
-	}
-	p.source.Metrics.dropped[droppedLarge].Add(float64(p.decoder.Skipped() - p.skipped))
-	p.skipped = p.decoder.Skipped()
-	p.log.Warn("event skipped: it is larger than max_event", "max_event", p.source.MaxEvent)
-	p.served = true
-	return p.gap(ctx, p.topic, hole{p.cursor, "", gapLarge})
 }
 
 // follow moves the cursor to the newest id of the stream. If events before it are not committed yet, flush will do that.
 // If the origin is repeating events, the cursor is already after them.
-func (p *pull) follow() {
-	if len(p.batch.groups) > 0 {
-		p.batch.place = p.place()
+func (p *pull) follow(place string) {
+	if !p.source.can.Resume {
 		return
 	}
-	if (!p.resuming || !p.overlap) && p.place() != p.cursor {
-		p.advance(p.place())
+	if len(p.batch.groups) > 0 {
+		p.batch.place = place
+		return
+	}
+	if (!p.resuming || !p.overlap) && place != p.cursor {
+		p.advance(place)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 )
@@ -26,6 +27,11 @@ func (e *StatusError) Error() string {
 
 // HTTPStatus returns the status.
 func (e *StatusError) HTTPStatus() int { return e.Status }
+
+// NewStatusError returns the error for a response, with its Retry-After.
+func NewStatusError(resp *http.Response) *StatusError {
+	return &StatusError{Status: resp.StatusCode, after: retryAfter(resp.Header)}
+}
 
 // A notStreamError says why an answer with status 200 is not an event stream.
 type notStreamError string
@@ -49,7 +55,7 @@ func newTransport(config *tls.Config) *http.Transport {
 		TLSClientConfig:        config,
 		TLSHandshakeTimeout:    10 * time.Second,
 		ForceAttemptHTTP2:      true,
-		DisableCompression:     true, // connect asks for gzip itself, so that idleReader sees the compressed bytes
+		DisableCompression:     true, // openHTTP asks for gzip itself, so that idleReader sees the compressed bytes
 		ExpectContinueTimeout:  time.Second,
 		MaxResponseHeaderBytes: 64 << 10,
 		MaxIdleConnsPerHost:    64,
@@ -58,8 +64,9 @@ func newTransport(config *tls.Config) *http.Transport {
 	}
 }
 
-// newClient returns the client for the feed's requests. It follows no redirect to another origin, since net/http would
-// send the feed's credentials there: it withholds only those headers that it knows to be secret.
+// newClient returns the client for the feed's requests. It follows a redirect to another origin only
+// if Redirects allows it, and then removes the feed's headers: net/http withholds only those that it
+// knows to be secret.
 func (s *Source) newClient() *http.Client {
 	client := http.Client{Transport: newTransport(s.TLS)}
 	if s.Client != nil {
@@ -68,14 +75,37 @@ func (s *Source) newClient() *http.Client {
 	client.CheckRedirect = func(req *http.Request, via []*http.Request) error {
 		from, to := originOf(via[0].URL), originOf(req.URL)
 		switch {
-		case from != to:
-			return fmt.Errorf("redirected to %s; a feed follows redirects only within %s", to, from)
 		case len(via) >= 10:
 			return errors.New("redirected 10 times")
+		case from == to:
+			return nil
+		case !slices.ContainsFunc(s.Redirects, func(host string) bool { return hostMatches(host, req.URL) }):
+			return fmt.Errorf("redirected to %s; a feed follows redirects only within %s, and to the hosts in redirects", to, from)
+		case via[len(via)-1].URL.Scheme == "https" && req.URL.Scheme != "https":
+			return fmt.Errorf("redirected to %s; a feed follows no redirect from https to http", to)
 		}
+		for name := range s.Header {
+			req.Header.Del(name)
+		}
+		req.Header.Del("Authorization")
+		req.Header.Del("Referer") // it has the query of the URL before
+		req.Host = ""
 		return nil
 	}
 	return &client
+}
+
+// hostMatches reports whether u is at a host of Source.Redirects.
+func hostMatches(pattern string, u *url.URL) bool {
+	allowed := &url.URL{Host: strings.ToLower(pattern)}
+	if port := allowed.Port(); port != "" && !strings.HasSuffix(originOf(u), ":"+port) {
+		return false
+	}
+	host := strings.ToLower(u.Hostname())
+	if domain, ok := strings.CutPrefix(allowed.Hostname(), "*."); ok {
+		return strings.HasSuffix(host, "."+domain)
+	}
+	return host == allowed.Hostname()
 }
 
 // originOf returns scheme, host and port (RFC 6454, section 4).
@@ -90,67 +120,49 @@ func originOf(u *url.URL) string {
 // A connection is an open stream of an origin.
 type connection struct {
 	io.Reader // the stream, inflated
+	header    http.Header
 	body      io.Closer
 	cancel    context.CancelCauseFunc
 	idle      *time.Timer
 }
 
-// connect asks for the stream, and returns it when the answer's header has come. If nothing comes for the idle timeout,
+// openHTTP asks for the stream, and returns it when the answer's header has come. If nothing comes for the idle timeout,
 // before or after that, the connection is closed with errIdle.
-func (s *Source) connect(ctx context.Context, url, lastEventID string) (*connection, error) {
+func openHTTP(ctx context.Context, r Request) (*connection, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	c := &connection{cancel: cancel}
-	c.idle = time.AfterFunc(s.IdleTimeout, func() { cancel(errIdle) })
-	resp, err := s.request(ctx, url, lastEventID)
+	c.idle = time.AfterFunc(r.IdleTimeout, func() { cancel(errIdle) })
+	resp, err := r.do(ctx)
 	if err == nil {
-		c.body = resp.Body
-		err = checkResponse(resp)
+		c.header, c.body = resp.Header, resp.Body
+		if resp.StatusCode != http.StatusOK {
+			err = NewStatusError(resp)
+		}
 	}
 	if err == nil {
-		err = c.inflate(resp.Header.Get("Content-Encoding"), idleReader{ctx, resp.Body, c.idle, s.IdleTimeout})
+		err = c.inflate(resp.Header.Get("Content-Encoding"), idleReader{ctx, resp.Body, c.idle, r.IdleTimeout})
 	}
 	if err != nil {
 		if context.Cause(ctx) == errIdle {
 			err = errIdle
 		}
-		c.close()
+		c.Close()
 		return nil, err
 	}
 	return c, nil
 }
 
-func (s *Source) request(ctx context.Context, url, lastEventID string) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+func (r Request) do(ctx context.Context) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.URL, nil)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("User-Agent", "freshet")
-	for name, values := range s.Header {
-		req.Header[http.CanonicalHeaderKey(name)] = values
-	}
+	req.Header = r.Header.Clone()
 	if host := req.Header.Get("Host"); host != "" {
 		req.Host = host
 	}
-	req.Header.Set("Accept", "text/event-stream")
 	req.Header.Set("Accept-Encoding", "gzip")
-	req.Header.Set("Cache-Control", "no-cache")
-	if lastEventID != "" {
-		req.Header.Set("Last-Event-ID", lastEventID)
-	}
-	return s.client.Do(req)
-}
-
-// checkResponse checks the status and the media type (WHATWG HTML, section 9.2.3).
-func checkResponse(resp *http.Response) error {
-	if resp.StatusCode != http.StatusOK {
-		return &StatusError{Status: resp.StatusCode, after: retryAfter(resp.Header)}
-	}
-	kind := resp.Header.Get("Content-Type")
-	media, _, _ := strings.Cut(kind, ";") // a valid type can have invalid parameters, and none has a meaning
-	if !strings.EqualFold(strings.TrimSpace(media), "text/event-stream") {
-		return notStreamError(fmt.Sprintf("origin answered with content type %q, not text/event-stream", kind))
-	}
-	return nil
+	return r.Client.Do(req)
 }
 
 // inflate sets the reader for the answer's content encoding.
@@ -166,12 +178,13 @@ func (c *connection) inflate(coding string, body io.Reader) error {
 	return nil
 }
 
-func (c *connection) close() {
+func (c *connection) Close() error {
 	c.idle.Stop()
 	c.cancel(nil)
 	if c.body != nil {
-		c.body.Close()
+		return c.body.Close()
 	}
+	return nil
 }
 
 // gzipReader reads the gzip header in the first Read, since an origin may send it only with its first event.

@@ -112,9 +112,8 @@ func TestSourceMediaTypes(t *testing.T) {
 		"text/event-stream": true, "Text/Event-Stream;charset=utf-8; charset=UTF-8": true, "text/event-stream ; charset": true,
 		"": false, "text/event-streams": false, "text/html; text/event-stream": false,
 	} {
-		err := checkResponse(&http.Response{StatusCode: 200, Header: http.Header{"Content-Type": {kind}}})
-		if (err == nil) != want {
-			t.Errorf("%q: %v", kind, err)
+		if got := formatOf(http.Header{"Content-Type": {kind}}); (got == FormatSSE) != want || got == FormatJSON {
+			t.Errorf("%q: format %q", kind, got)
 		}
 	}
 }
@@ -142,7 +141,7 @@ func TestSourceUntrustedOrigin(t *testing.T) {
 	if err := s.Check(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.connect(t.Context(), srv.URL, ""); err == nil {
+	if _, err := openHTTP(t.Context(), s.request(srv.URL, "", "")); err == nil {
 		t.Error("an origin without a trusted certificate was believed")
 	}
 }
@@ -188,10 +187,10 @@ func TestSourceStaysAtItsOrigin(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := fmt.Sprintf("redirected to %s; a feed follows redirects only within %s", other.URL, srv.URL)
-		if _, err := s.connect(t.Context(), srv.URL, ""); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := openHTTP(t.Context(), s.request(srv.URL, "", "")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want %q", err, want)
 		}
-		if _, err := s.connect(t.Context(), srv.URL+"/loop", ""); err == nil || !strings.Contains(err.Error(), "redirected 10 times") {
+		if _, err := openHTTP(t.Context(), s.request(srv.URL+"/loop", "", "")); err == nil || !strings.Contains(err.Error(), "redirected 10 times") {
 			t.Errorf("got the error %v from an endless redirect", err)
 		}
 	}

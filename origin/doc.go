@@ -1,8 +1,7 @@
 // Package origin connects the services that have events with relays.
 //
 //	                  pulled                        pushed
-//	origin's SSE  <----------  Source --> Sink
-//	origin's log  <-- Reader --'
+//	origin <-- Transport -- Source --> Sink
 //	                                               Publisher --> POST to a relay
 //	Feed (http.Handler)  <---  Source, browsers
 //
@@ -11,8 +10,14 @@
 // failure the Source reconnects and resumes. It recognises the events that the origin then repeats, and reports lost
 // ones as a gap.
 //
-// It does the same for an origin that keeps a log, such as a stream of NATS JetStream. Each kind of log has its own
-// package, with a Reader, and a History for events older than the relays' logs: see package nats.
+// Every kind of origin takes the same path:
+//
+//	Transport --messages--> Fail, Skip --> Mapper --events--> repeats, gaps --> batch --> Sink
+//
+// A Transport declares its Capabilities, and the Source derives from them how to resume and what a
+// reconnect means. HTTPStream and HTTPPoll are here. Those with dependencies have packages of their
+// own (websocket, redis, nats), as does the Mapper (mapping), so a program that only publishes links
+// none of them.
 //
 // Publisher and Feed are for origin services. A Publisher posts events to a relay: one at a time, or thousands a second
 // over a request that stays open. With a Feed, a service serves its events itself: to relays that pull them, or to

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"time"
 
@@ -25,7 +24,7 @@ var (
 // stream, it tries again.
 //
 // Before the first call of opened, Follow can return a *StatusError with the origin's answer: 204 says that the topic
-// has ended; 401, 403, 404 and 410 refuse it. For MissFor, later calls return the same answer without asking the
+// has ended; 400, 401, 403, 404 and 410 refuse it. For MissFor, later calls return the same answer without asking the
 // origin. If Follow returns nil before it calls opened, and ctx has not ended, the topic is not below Prefix.
 //
 // open says that another process has had the topic open. Then it has subscribers, and only one answer of the origin is
@@ -58,7 +57,7 @@ func (s *Source) Follow(ctx context.Context, topic string, at Place, open bool, 
 		s.Metrics.unasked[refused].Inc()
 		return fmt.Errorf("feed %s: %w", s.Name, ErrMissRate)
 	}
-	url := strings.ReplaceAll(s.Template, "{topic}", topic)
+	url := expandURL(s.Template, s.Prefix, topic)
 	from, hole := s.place(topic, at.Cursor)
 	p := s.newPull(topic, []string{url}, from)
 	p.doubted = madeByRelay(from)
@@ -66,8 +65,6 @@ func (s *Source) Follow(ctx context.Context, topic string, at Place, open bool, 
 	if hole || at.Begun {
 		p.topics.event(topic)
 	}
-	p.level = slog.LevelDebug
-	p.log = p.log.With("topic", topic)
 	p.opened = func() {
 		s.demand.hit(topic, time.Now())
 		opened()
@@ -91,6 +88,8 @@ func (s *Source) place(topic, lastEventID string) (from string, hole bool) {
 	switch {
 	case newest != "" && last.newest == newest && last.cursor != "":
 		return last.cursor, false
+	case !s.ResumesFromEvents():
+		return "", newest != ""
 	case lastEventID != "":
 		return lastEventID, false
 	case given:
@@ -98,6 +97,10 @@ func (s *Source) place(topic, lastEventID string) (from string, hole bool) {
 	}
 	return "", last.newest != ""
 }
+
+// ResumesFromEvents reports whether the origin can resume after an id that subscribers have seen.
+// That is not so with a Mapper, or if the origin never replays.
+func (s *Source) ResumesFromEvents() bool { return s.setUp() == nil && s.can.Resume && s.Mapper == nil }
 
 func (s *Source) newest(topic string) (id string, given bool) {
 	if s.Log == nil {

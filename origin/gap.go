@@ -65,6 +65,13 @@ func (p *pull) gap(ctx context.Context, topic string, h hole) error {
 		}
 		return p.gapIn(ctx, []string{topic}, h)
 	}
+	if p.others { // a quiet topic's subscribers must not wait for its next event
+		for _, stored := range p.storedTopics(ctx, false) {
+			if !p.topics.met[stored] {
+				p.topics.event(stored)
+			}
+		}
+	}
 	for some := range slices.Chunk(slices.Collect(maps.Keys(p.topics.open)), gapsAtOnce) {
 		if err := p.gapIn(ctx, some, h); err != nil {
 			return err

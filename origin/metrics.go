@@ -53,6 +53,9 @@ const (
 	droppedLarge    dropReason = "large"    // larger than max_event
 	droppedRefused  dropReason = "refused"  // the relay refused it
 	droppedEnded    dropReason = "ended"    // its topic has ended here
+	droppedUnmapped dropReason = "unmapped" // not JSON, or it lacks a field that the mapping names
+	droppedSkipped  dropReason = "skip"     // skip lists its type
+	droppedFailure  dropReason = "fail"     // the provider's error
 )
 
 type unaskedReason string
@@ -87,7 +90,8 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 	m.gaps = labelled(&all, "gaps_total", "Gaps that feeds made in their topics, by reason.", "reason",
 		gapOrigin, gapNoID, gapRestart, gapLarge, gapRefused)
 	m.dropped = labelled(&all, "dropped_events_total", "Events of feeds that were skipped, by reason.", "reason",
-		droppedReserved, droppedAddress, droppedLarge, droppedRefused, droppedEnded)
+		droppedReserved, droppedAddress, droppedLarge, droppedRefused, droppedEnded,
+		droppedUnmapped, droppedSkipped, droppedFailure)
 	m.unasked = labelled(&all, "unasked_total", "Topics of templates that the origin was not asked for, by reason.", "reason",
 		unaskedMiss, unaskedBusy, unaskedRate)
 	if r != nil {
@@ -127,6 +131,8 @@ func (m *Metrics) attempt(err error) {
 		default:
 			result = attemptOther
 		}
+	case errors.As(err, new(*ProviderError)):
+		result = attemptRefused
 	case errors.As(err, &other):
 		result = attemptOther
 	}

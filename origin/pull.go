@@ -3,12 +3,9 @@ package origin
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"net/url"
 	"time"
-
-	"freshet/origin/sse"
 )
 
 // A pull keeps one stream of a feed open: it connects, delivers the events, and after a failure reconnects and resumes.
@@ -27,16 +24,18 @@ type pull struct {
 	url     int // index of the URL to try next
 	tried   int // how many URLs failed since the last wait
 	backoff backoff
-	cursor  string        // the id to resume from
-	place   func() string // returns the id after the last event of this connection
+	cursor  string // the id to resume from
 	deliveryState
+	polls polls
 
-	decoder sse.Decoder
-	chunk   []byte
+	health health
 }
 
 func (s *Source) newPull(topic string, urls []string, lastEventID string) *pull {
-	return &pull{
+	if !s.can.Resume {
+		lastEventID = ""
+	}
+	p := &pull{
 		source:  s,
 		topic:   topic,
 		urls:    urls,
@@ -45,12 +44,20 @@ func (s *Source) newPull(topic string, urls []string, lastEventID string) *pull 
 		lag:     new(lag), // nobody reads it
 		backoff: backoff{base: min(s.Retry, s.MaxRetry), most: s.MaxRetry},
 		cursor:  lastEventID,
-		decoder: sse.Decoder{MaxEvent: s.MaxEvent, SkipLarge: true},
+		polls:   polls{restated: map[string]time.Time{}},
 		deliveryState: deliveryState{
 			repeats: newRepeats(),
 			topics:  namedTopics{make(map[string]bool), make(map[string]bool)},
 		},
 	}
+	if s.Template != "" {
+		p.level, p.log = slog.LevelDebug, p.log.With("topic", topic)
+	}
+	if s.Snapshot != "" || s.can.Poll > 0 {
+		p.unread = map[string]string{}
+	}
+	p.health = health{source: s, topic: topic, log: p.log}
+	return p
 }
 
 // run pulls until ctx ends or the feed has ended, and returns why. If somebody waits for the first connection, it also
@@ -58,6 +65,7 @@ func (s *Source) newPull(topic string, urls []string, lastEventID string) *pull 
 func (p *pull) run(ctx context.Context) error {
 	for {
 		err := p.stream(ctx)
+		p.health.report(reason(err))
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -81,7 +89,12 @@ func (p *pull) final(ctx context.Context, err error) bool {
 	var status *StatusError
 	if errors.As(err, &status) && p.opened != nil && !p.everOpen {
 		switch status.Status {
-		case 204, 401, 403, 404, 410:
+		case 400, 401, 403:
+			if p.source.mayWarn() {
+				p.log.Warn("topic refused by its origin", "error", status)
+			}
+			return true
+		case 204, 404, 410:
 			return true // for those who wait
 		}
 	}
@@ -105,7 +118,8 @@ func (p *pull) final(ctx context.Context, err error) bool {
 
 // wait returns how long to wait after err. If now is true, another URL is to be tried at once.
 func (p *pull) wait(err error) (wait time.Duration, now bool) {
-	served := p.served
+	poll := p.source.can.Poll
+	served := p.served && poll == 0 // streams may end; polls end only by failing
 	if served {
 		p.backoff.succeeded()
 		p.tried = 0
@@ -114,20 +128,27 @@ func (p *pull) wait(err error) (wait time.Duration, now bool) {
 		p.tried++
 	}
 	level := p.level
-	if !served && level == slog.LevelInfo {
+	if !served && (level == slog.LevelInfo || p.source.mayWarn()) {
 		level = slog.LevelWarn
 	}
-	p.log.Log(context.Background(), level, "feed interrupted", "error", reason(err), "resume", p.cursor)
+	p.log.Log(context.Background(), level, "feed interrupted", "error", p.source.describe(err), "resume", p.cursor)
 	if !served && p.tried < len(p.urls) {
 		return 0, true
 	}
 	p.tried = 0
 	wait = p.backoff.next(random)
-	var status *StatusError
-	if errors.As(err, &status) {
-		wait = max(wait, min(status.after, p.backoff.most))
+	var after time.Duration
+	if status, ok := errors.AsType[*StatusError](err); ok {
+		after = status.after
 	}
-	return wait, false
+	if poll == 0 {
+		return max(wait, min(after, p.backoff.most)), false
+	}
+	// A poll that got a response may count towards a quota, so only the others are retried early.
+	if _, unanswered := errors.AsType[*url.Error](err); unanswered {
+		poll = min(poll, p.backoff.most)
+	}
+	return max(poll, after), false
 }
 
 // reason removes the URL from an HTTP client's error, since it may name a topic or contain a secret.
@@ -143,20 +164,26 @@ func reason(err error) error {
 // nil.
 func (p *pull) stream(ctx context.Context) error {
 	metrics := p.source.Metrics
-	p.served = false
+	p.served, p.announced = false, false
 	resume := p.cursor
-	if p.source.Open == nil && !sendable(resume) {
+	if !p.source.can.UniqueIDs && !sendable(resume) {
 		resume = ""
 	}
 	began := time.Now()
-	read, closeIt, err := p.connect(ctx, resume)
+	connection, disconnect := context.WithCancelCause(ctx)
+	defer disconnect(nil)
+	address := ""
+	if len(p.urls) > 0 {
+		address = p.urls[p.url]
+	}
+	r, err := p.source.transport.Dial(connection, p.source.request(address, p.topic, resume))
 	if err != nil {
 		if ctx.Err() == nil {
 			metrics.attempt(err)
 		}
 		return err
 	}
-	defer closeIt()
+	defer r.Close()
 	metrics.attempt(nil)
 	metrics.open.Inc()
 	defer metrics.open.Dec()
@@ -165,73 +192,26 @@ func (p *pull) stream(ctx context.Context) error {
 	if err := p.begin(ctx, resume != ""); err != nil {
 		return err
 	}
-	if p.opened != nil {
-		p.opened()
+	if p.source.can.Poll == 0 { // a poll's subscribers wait for its first state
+		p.health.connected(disconnect)
+		p.announce()
 	}
-	err = read(ctx)
-	if base, ok := p.decoder.Retry(); ok {
-		p.backoff.setBase(base)
+	err = p.read(ctx, connection, r)
+	if stream, ok := r.(*sseReader); ok {
+		if base, ok := stream.retry(); ok {
+			p.backoff.setBase(base)
+		}
 	}
 	// If the origin closes the connection at once, without an event, the backoff continues.
 	p.served = p.served || time.Since(began) > p.source.MaxRetry
 	return err
 }
 
-// connect makes a connection. It returns a function that delivers all its events, and one that closes it.
-func (p *pull) connect(ctx context.Context, resume string) (read func(context.Context) error, closeIt func(), err error) {
-	if p.source.Open != nil {
-		r, err := p.source.Open(ctx, resume)
-		if err != nil {
-			return nil, nil, err
-		}
-		return func(ctx context.Context) error { return p.readLog(ctx, r) }, r.Close, nil
-	}
-	c, err := p.source.connect(ctx, p.urls[p.url], resume)
-	if err != nil {
-		return nil, nil, err
-	}
-	p.decoder.Reset(p.cursor)
-	p.place = p.decoder.LastEventID
-	return func(ctx context.Context) error { return p.read(ctx, c) }, c.close, nil
-}
-
-// read delivers the events of an SSE stream until it ends.
-func (p *pull) read(ctx context.Context, r io.Reader) error {
-	if p.chunk == nil {
-		p.chunk = make([]byte, 16<<10)
-	}
-	var ev sse.Event
-	for {
-		p.lag.wait()
-		n, err := r.Read(p.chunk)
-		p.lag.got()
-		p.source.Metrics.bytes.Add(float64(n))
-		p.decoder.Feed(p.chunk[:n])
-		for p.decoder.Next(&ev) {
-			if err := p.reportSkipped(ctx); err != nil {
-				return err
-			}
-			if err := p.deliver(ctx, &ev); err != nil {
-				return err
-			}
-			p.follow()
-			if p.cursor == "" && p.place() != "" {
-				// Commit up to the first event with an id. From then on, the pull can ask again for events whose commit fails.
-				if err := p.flush(ctx); err != nil {
-					return err
-				}
-			}
-		}
-		if err := p.reportSkipped(ctx); err != nil {
-			return err
-		}
-		p.follow() // an id can come without an event
-		if err := p.flush(ctx); err != nil {
-			return err
-		}
-		if err != nil {
-			return err
-		}
+// announce tells those who wait that the connection is open.
+func (p *pull) announce() {
+	p.announced = true
+	if p.opened != nil {
+		p.opened()
 	}
 }
 

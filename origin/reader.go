@@ -7,8 +7,8 @@ import (
 	"freshet/origin/sse"
 )
 
-// A Reader reads a log that the origin keeps, such as a stream of NATS JetStream, and returns its records as events.
-// See Source.Open.
+// A Reader is one connection of a Transport, or of Source.Open. It returns the origin's messages as
+// events.
 type Reader interface {
 	// Next waits for the next event, and returns it with those that have already come after it, a few hundred events at
 	// most. They are committed together.
@@ -25,31 +25,55 @@ type Reader interface {
 	Close()
 }
 
-// readLog delivers the records of a log until the connection ends.
-func (p *pull) readLog(ctx context.Context, r Reader) error {
-	place := r.Place()
-	p.place = func() string { return place }
-	p.follow() // the place is known before the first event
+// read delivers the messages of a connection until it ends. Commits run under ctx, so that the end
+// of the connection leaves none in doubt.
+func (p *pull) read(ctx, connection context.Context, r Reader) error {
+	can := p.source.can
+	p.follow(r.Place()) // a log knows its place before the first message
 	for {
 		p.lag.wait()
-		events, err := r.Next(ctx)
+		messages, err := r.Next(connection)
 		p.lag.got()
 		if err != nil {
-			return err
+			return cmp.Or(context.Cause(connection), err)
 		}
-		for i := range events {
-			p.source.Metrics.bytes.Add(float64(len(events[i].Data)))
-			if err := p.deliver(ctx, &events[i]); err != nil {
+		p.source.Metrics.bytes.Add(float64(received(r, messages)))
+		for i := range messages {
+			m := &messages[i]
+			if err := p.receive(ctx, m); err != nil {
 				return err
 			}
-			place = cmp.Or(events[i].ID, place)
-			p.follow()
+			if m.ID == "" || !can.Resume {
+				continue
+			}
+			// Commit up to the first id at once. From then on, a failed commit can be asked for again.
+			if p.follow(m.ID); p.cursor == "" {
+				if err := p.flush(ctx); err != nil {
+					return err
+				}
+			}
 		}
-		place = r.Place()
-		p.follow()
+		p.follow(r.Place()) // an id can come without a message
 		if err := p.flush(ctx); err != nil {
 			return err
 		}
-		p.served = true
+		if can.Poll > 0 {
+			p.health.report(nil)
+			if !p.announced {
+				p.announce()
+			}
+		}
+		p.served = p.served || can.UniqueIDs || can.Poll > 0
 	}
+}
+
+// received returns how many bytes the last call of Next has read, with framing where that is known.
+func received(r Reader, messages []sse.Event) (bytes int) {
+	if counter, ok := r.(interface{ received() int }); ok {
+		return counter.received()
+	}
+	for i := range messages {
+		bytes += len(messages[i].Data)
+	}
+	return bytes
 }

@@ -26,6 +26,29 @@ type repeats struct {
 	logged map[uint64]struct{} // digests of events that only the log knew, on this connection; at most as many as remembered
 }
 
+// isRepeat reports whether an event is committed already and the origin has sent it again.
+func (p *pull) isRepeat(topic string, e *sse.Event) bool {
+	s := p.source
+	switch {
+	case s.can.UniqueIDs && p.repeats.has(topic, e):
+		return true
+	case !s.can.Resume || !p.resuming:
+		return false
+	}
+	if e.ID == p.partial {
+		p.partial = ""
+	}
+	if p.repeats.known(topic, e, func() bool { return s.Log != nil && s.Log.Holds(topic, *e) }) {
+		p.overlap, p.served = true, true // the cursor stays: it is already after this event
+		return true
+	}
+	if e.ID != "" { // otherwise it can be a greeting
+		p.repeats.finish(topic)
+		p.resuming = p.partial != ""
+	}
+	return false
+}
+
 func newRepeats() *repeats {
 	return &repeats{seed: maphash.MakeSeed(), number: make(map[uint64]uint64)}
 }

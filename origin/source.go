@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"freshet/origin/sse"
@@ -49,6 +50,7 @@ type Log interface {
 //	Topic     all events of the stream belong to this topic; Run pulls it
 //	Prefix    each event names its topic; Run pulls it
 //	Template  a URL for each topic; Follow pulls one of them
+//	Mapper    if it names topics; Run pulls it
 //
 // With a Template, Prefix can limit the topics. Set the fields before the first call, and do not change them after.
 type Source struct {
@@ -61,7 +63,8 @@ type Source struct {
 	// Prefix is the beginning of every topic that the feed can name. With a Template, only topics with this prefix are
 	// pulled; "" = all.
 	Prefix string
-	// Template is a URL with {topic} in its path or query. The topic replaces it.
+	// Template is a URL with {topic} in its path or query. The topic replaces it, and the topic
+	// without Prefix replaces {name}, both percent-encoded.
 	Template string
 
 	// Open replaces URLs if the origin is not an SSE stream, but a log. It reads the log after the place that another
@@ -69,13 +72,32 @@ type Source struct {
 	// are not used then.
 	Open func(ctx context.Context, after string) (Reader, error)
 
+	// Transport connects to the origin. nil = Open if that is set, else HTTPStream{}.
+	Transport Transport
+
+	// Mapper turns each message into events, which get the relay's ids. nil = a message is an event.
+	Mapper Mapper
+	// Fail returns an error if a message is the provider's error report. Such a message changes no
+	// state. nil = none is.
+	Fail func(message []byte) error
+	// Skip lists the types of events that are dropped; "message" stands for those without one.
+	Skip []string
+	// Snapshot is the type of the events that replace all before them. It needs a Store.
+	Snapshot string
+	// SharedKeys says that another feed writes keys of the same form to the same topics. A poll then
+	// removes only keys that this pull has published.
+	SharedKeys bool
+
+	// Redirects lists other hosts to which redirects are followed, without Header: HOST, HOST:PORT or
+	// *.DOMAIN.
+	Redirects []string
 	// Header is sent with every request.
 	Header http.Header
 	// TLS is for origins with a private certificate authority, or which ask for a client certificate. nil = the
 	// system's authorities, no certificate.
 	TLS *tls.Config
 	// Client makes the requests. It must not have a Timeout, which would end the stream. Whatever its CheckRedirect
-	// allows, redirects are followed only to the same scheme, host and port. nil = a client of its own, which speaks
+	// allows, redirects are followed only to the same scheme, host and port, and to Redirects. nil = a client of its own, which speaks
 	// HTTP/1.1 and HTTP/2 and uses TLS from above.
 	Client *http.Client
 
@@ -87,6 +109,8 @@ type Source struct {
 	IdleTimeout time.Duration
 	// MaxEvent is the largest event, in bytes. Larger ones are skipped, and leave a gap. 0 = 256 KiB.
 	MaxEvent int
+	// MaxMessage is the largest message for the Mapper, in bytes, and at least MaxEvent. 0 = 8 MiB.
+	MaxMessage int
 	// MaxPulls is how many topics of a Template are pulled at once, at most. 0 = 1,000.
 	MaxPulls int
 	// MakeRoom is called if another topic is to be pulled beyond MaxPulls. It ends a pull that nobody needs, or returns
@@ -103,6 +127,21 @@ type Source struct {
 	Moved   func(Place)  // Run calls it with its place after each commit; it must not block; can be nil
 	Logger  *slog.Logger // nil = discard
 	Metrics *Metrics     // nil = not registered
+
+	// Store is required for polling and for Snapshot.
+	Store Store
+	// Health is called with nil when a pull begins to work, and with the cause whenever it fails or
+	// stops. topic is "" for a feed of many topics. It must not block; can be nil.
+	Health func(topic string, err error)
+	// Dropped is told why a message or an item did not become an event; can be nil.
+	Dropped func(why error)
+	// Redact removes secrets from the text of an error before it is logged; can be nil.
+	Redact func(text string) string
+
+	transport       Transport
+	can             Capabilities
+	names, prefixes []string     // of the topics that Run writes to
+	warned          atomic.Int64 // when mayWarn last agreed, in Unix nanoseconds
 
 	once   sync.Once
 	err    error // set if a field above is invalid
@@ -130,7 +169,7 @@ func (s *Source) Run(ctx context.Context, from Place) error {
 	if s.Template != "" {
 		return fmt.Errorf("origin: feed %s has a template: its topics are followed one by one", s.Name)
 	}
-	if from.Cursor == "" && s.Topic != "" {
+	if from.Cursor == "" && s.Topic != "" && s.ResumesFromEvents() {
 		if newest, given := s.newest(s.Topic); given {
 			from.Cursor = newest
 		}
@@ -147,8 +186,8 @@ func (s *Source) Run(ctx context.Context, from Place) error {
 			s.Moved(Place{Cursor: cursor, Begun: from.Begun || len(p.topics.met) > 0})
 		}
 	}
-	if from != (Place{}) || s.Open == nil { // a log reports its place itself
-		p.moved(from.Cursor)
+	if from != (Place{}) || !s.can.UniqueIDs { // a log reports its place itself
+		p.moved(p.cursor)
 	}
 	p.run(ctx)
 	return nil
@@ -157,11 +196,34 @@ func (s *Source) Run(ctx context.Context, from Place) error {
 // Check returns an error that names the invalid field.
 func (s *Source) Check() error { return s.setUp() }
 
+// Topics returns the constant topics that Run writes to, and the prefixes of the other ones.
+func (s *Source) Topics() (names, prefixes []string) {
+	switch {
+	case s.Topic != "":
+		return []string{s.Topic}, nil
+	case s.Prefix != "":
+		return nil, []string{s.Prefix}
+	case s.Mapper != nil:
+		return s.Mapper.Topics()
+	}
+	return nil, nil
+}
+
 func (s *Source) setUp() error {
 	s.once.Do(func() {
 		if s.Name == "" {
 			s.Name = "feed"
 		}
+		switch {
+		case s.Transport != nil:
+			s.transport = s.Transport
+		case s.Open != nil:
+			s.transport = logTransport(s.Open)
+		default:
+			s.transport = HTTPStream{}
+		}
+		s.can = s.transport.Capabilities()
+		s.names, s.prefixes = s.Topics()
 		if err := s.check(); err != nil {
 			s.err = fmt.Errorf("origin: feed %s: %w", s.Name, err)
 			return
@@ -170,6 +232,7 @@ func (s *Source) setUp() error {
 		def(&s.MaxRetry, 30*time.Second)
 		def(&s.IdleTimeout, 45*time.Second)
 		def(&s.MaxEvent, sse.DefaultMaxEvent)
+		def(&s.MaxMessage, 8<<20)
 		def(&s.MaxPulls, 1000)
 		def(&s.MissFor, 5*time.Second)
 		def(&s.MissRate, 50)
@@ -197,18 +260,22 @@ func (s *Source) check() error {
 		return errors.New("Sink is missing")
 	}
 	switch {
+	case s.Store == nil && (s.Snapshot != "" || s.can.Poll > 0):
+		return errors.New("Store is missing: polling and Snapshot need it")
+	case s.can.Poll > 0 && s.Mapper == nil && s.Topic == "" && s.Template == "":
+		return errors.New("polling needs topic, template or a Mapper")
 	case s.Template != "":
 		if s.Topic != "" || len(s.URLs) > 0 || s.Open != nil {
 			return errors.New("template excludes topic and url: set only one of them")
 		}
-		if !strings.Contains(s.Template, "{topic}") {
+		if s.Transport == nil && !strings.Contains(s.Template, "{topic}") && !strings.Contains(s.Template, "{name}") {
 			return fmt.Errorf("template %q does not contain {topic}", s.Template)
 		}
 		// Check the URL with {topic} in it. It is invalid in a host, where a subscriber could choose who gets Header.
-		if err := checkURL(s.Template); err != nil {
+		if err := s.checkURL(s.Template); err != nil {
 			return fmt.Errorf("template: %w", err)
 		}
-	case len(s.URLs) == 0 && s.Open == nil:
+	case len(s.URLs) == 0 && s.Open == nil && s.Transport == nil:
 		return errors.New("url is missing")
 	case len(s.URLs) > 0 && s.Open != nil:
 		return errors.New("url and Open exclude each other: set only one of them")
@@ -219,14 +286,14 @@ func (s *Source) check() error {
 		if _, err := sse.ParseTopic(s.Topic); err != nil {
 			return err
 		}
-	case s.Prefix == "":
+	case len(s.names)+len(s.prefixes) == 0:
 		return errors.New("topic, prefix or template is missing: set one of them")
 	}
 	if s.Prefix != "" && !sse.ValidTopic(s.Prefix+"x") {
 		return fmt.Errorf("prefix %q cannot begin a topic", s.Prefix)
 	}
 	for _, u := range s.URLs {
-		if err := checkURL(u); err != nil {
+		if err := s.checkURL(u); err != nil {
 			return fmt.Errorf("url: %w", err)
 		}
 	}
@@ -235,6 +302,7 @@ func (s *Source) check() error {
 		value int64
 	}{
 		{"retry", int64(s.Retry)}, {"max_retry", int64(s.MaxRetry)}, {"idle_timeout", int64(s.IdleTimeout)},
+		{"max_message", int64(s.MaxMessage)},
 		{"max_event", int64(s.MaxEvent)}, {"max_pulls", int64(s.MaxPulls)}, {"miss_for", int64(s.MissFor)}, {"miss_rate", int64(s.MissRate)},
 	} {
 		if d.value < 0 {
@@ -242,6 +310,15 @@ func (s *Source) check() error {
 		}
 	}
 	return nil
+}
+
+// checkURL leaves the scheme to a Transport that the caller has chosen.
+func (s *Source) checkURL(text string) error {
+	if s.Transport == nil {
+		return checkURL(text)
+	}
+	_, err := url.Parse(text)
+	return reason(err)
 }
 
 func checkURL(text string) error {

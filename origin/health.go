@@ -1,0 +1,97 @@
+package origin
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+)
+
+// settleTime is how long a connection without events must last to count as working. Many providers
+// accept a connection and only then refuse the login.
+const settleTime = 2 * time.Second
+
+// health follows whether a pull works, for Source.Health.
+type health struct {
+	// Static after construction.
+	source *Source
+	topic  string
+	log    *slog.Logger
+
+	// Guarded by mu.
+	mu         sync.Mutex
+	up         bool
+	suspected  bool // the provider has reported an error, and no event has followed
+	timer      *time.Timer
+	disconnect context.CancelCauseFunc
+}
+
+// connected is called for each new connection.
+func (h *health) connected(disconnect context.CancelCauseFunc) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.disconnect = disconnect
+	h.after(settleTime, func() { h.set(nil) })
+}
+
+// report says that events flow (nil), or why the connection has ended.
+func (h *health) report(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.set(err)
+}
+
+// suspect takes a provider's error. It may be about one symbol of many, so the connection is only
+// replaced if no event follows within the idle timeout.
+func (h *health) suspect(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.suspected {
+		return
+	}
+	if h.source.mayWarn() {
+		h.log.Warn("feed reported an error", "error", h.source.describe(err))
+	}
+	h.set(err)
+	h.suspected = true
+	h.after(h.source.IdleTimeout, func() { h.disconnect(err) })
+}
+
+func (h *health) set(err error) {
+	if h.timer != nil {
+		h.timer.Stop()
+	}
+	if (err != nil || !h.up) && h.source.Health != nil {
+		h.source.Health(h.topic, err)
+	}
+	h.up, h.suspected, h.timer = err == nil, false, nil
+}
+
+// after runs do with mu held, unless set is called first.
+func (h *health) after(d time.Duration, do func()) {
+	var timer *time.Timer
+	timer = time.AfterFunc(d, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.timer == timer {
+			do()
+		}
+	})
+	h.timer = timer
+}
+
+// mayWarn limits the warnings that subscribers or a provider can cause to one a second.
+func (s *Source) mayWarn() bool {
+	now, last := time.Now().UnixNano(), s.warned.Load()
+	return now-last >= int64(time.Second) && s.warned.CompareAndSwap(last, now)
+}
+
+// describe returns an error's text for the log.
+func (s *Source) describe(err error) string {
+	const maxBytes = 500
+	text := reason(err).Error()
+	if s.Redact != nil {
+		text = s.Redact(text) // before the cut, which could leave half a secret
+	}
+	return text[:min(len(text), maxBytes)]
+}

@@ -1,0 +1,204 @@
+// Package mapping turns a provider's JSON messages into events, as an origin.Mapper.
+//
+//	message --each--> items --topic, event_key, event--> events
+//
+// A message is validated once and never decoded: an event's data is the item's own bytes, and a
+// number that goes into a topic or a key keeps its text. A value cannot lead out of the fixed prefix
+// of a topic.
+package mapping
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"freshet/origin"
+	"freshet/origin/sse"
+)
+
+// Limits of one message.
+const (
+	MaxDepth = 64      // nested objects and arrays
+	MaxItems = 100_000 // items, and events made of them
+	MaxValue = 512     // bytes of a value that goes into a topic, a key or a type
+)
+
+// Config describes a mapping. Topics, Key and Type are texts with {path} into the item, or {$.path}
+// into the message. Where one is unset, events keep that field of the message.
+type Config struct {
+	Each   string // dotted path to the items; every array on the way is walked. "" = the message
+	Topics []string
+	Key    string
+	Type   string
+}
+
+// A Mapping is a compiled Config. It is immutable.
+type Mapping struct {
+	each       path
+	topics     []pattern
+	key, kind  pattern
+	positional bool // items are arrays, whose fields are named by index
+}
+
+// New returns an error that names the invalid setting.
+func New(c Config) (m *Mapping, err error) {
+	m = new(Mapping)
+	if each := strings.TrimPrefix(c.Each, "$."); each != "" && each != "$" {
+		if m.each, err = parsePath(each); err != nil {
+			return nil, fmt.Errorf("each: %w", err)
+		}
+	}
+	if m.key, err = parsePattern(c.Key); err != nil {
+		return nil, fmt.Errorf("event_key: %w", err)
+	}
+	if m.kind, err = parsePattern(c.Type); err != nil {
+		return nil, fmt.Errorf("event: %w", err)
+	}
+	if err := (sse.Event{Type: m.kind.example(), Key: m.key.example()}).Validate(); err != nil {
+		return nil, fmt.Errorf("event or event_key: %w", err)
+	}
+	for _, text := range c.Topics {
+		topic, err := parsePattern(text)
+		if err == nil {
+			_, err = sse.ParsePublishedTopic(topic.example())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("topic: %w", err)
+		}
+		m.topics = append(m.topics, topic)
+	}
+	m.positional = slices.ContainsFunc(slices.Concat(slices.Concat(m.topics...), m.key, m.kind),
+		func(p part) bool { return !p.inMessage && p.path.indexed })
+	return m, nil
+}
+
+// Topics implements origin.Mapper.
+func (m *Mapping) Topics() (names, prefixes []string) {
+	for _, topic := range m.topics {
+		if len(topic) == 1 && topic[0].literal != "" {
+			names = append(names, topic[0].literal)
+		} else {
+			prefixes = append(prefixes, topic[0].literal)
+		}
+	}
+	return names, prefixes
+}
+
+var (
+	errNotJSON = errors.New("the message is not JSON")
+	errTooDeep = fmt.Errorf("%w: it is nested more than %d deep", origin.ErrMessageLimit, MaxDepth)
+	errTooMany = fmt.Errorf("%w: it has more than %d items or events", origin.ErrMessageLimit, MaxItems)
+)
+
+// Map implements origin.Mapper.
+func (m *Mapping) Map(dst []sse.Event, message sse.Event, drop func(error)) ([]sse.Event, error) {
+	whole, err := parse(message.Data)
+	if err != nil {
+		return dst, err
+	}
+	events, items := dst, 0
+	s := scope{message: whole}
+	found := elements(whole, m.positional && m.each.text == "", func(root gjson.Result) bool {
+		s.enter(root)
+		return walk(root, m.each.steps, m.positional, func(item gjson.Result) {
+			if items++; max(items, len(events)-len(dst)) > MaxItems {
+				return
+			}
+			s.item = item
+			if more, err := m.appendItem(events, message, &s); err != nil {
+				drop(err)
+			} else {
+				events = more
+			}
+		})
+	})
+	switch {
+	case max(items, len(events)-len(dst)) > MaxItems:
+		return dst, errTooMany
+	case !found:
+		return dst, &missingError{"message", m.each.text, s.root}
+	}
+	return events, nil
+}
+
+// appendItem appends an event for each topic of the item.
+func (m *Mapping) appendItem(events []sse.Event, e sse.Event, s *scope) (_ []sse.Event, err error) {
+	if m.key != nil {
+		if e.Key, err = m.key.expand(s, nil); err != nil {
+			return nil, err
+		}
+	}
+	if m.kind != nil {
+		if e.Type, err = m.kind.expand(s, nil); err != nil {
+			return nil, err
+		}
+	}
+	if e.ID = ""; len(s.item.Raw) != len(e.Data) {
+		e.Data = []byte(s.item.Raw)
+	}
+	if err := e.Validate(); err != nil {
+		return nil, err
+	}
+	if len(m.topics) == 0 {
+		return append(events, e), nil
+	}
+	first := len(events)
+	for _, topic := range m.topics {
+		if e.Topic, err = topic.expand(s, Escape); err != nil {
+			return nil, err
+		}
+		if _, err := sse.ParsePublishedTopic(e.Topic); err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(events[first:], func(o sse.Event) bool { return o.Topic == e.Topic }) {
+			events = append(events, e)
+		}
+	}
+	return events, nil
+}
+
+// Produces implements origin.Mapper.
+func (m *Mapping) Produces(topic string, e sse.Event) bool {
+	item, err := parse(e.Data)
+	if err != nil || !m.key.matches(e.Key, item, nil) || m.kind != nil && !m.kind.matches(e.Type, item, nil) {
+		return false
+	}
+	return len(m.topics) == 0 || slices.ContainsFunc(m.topics, func(p pattern) bool { return p.matches(topic, item, Escape) })
+}
+
+// parse validates a message, which gjson's queries rely on.
+func parse(data []byte) (gjson.Result, error) {
+	data = bytes.TrimSpace(data)
+	if tooDeep(data) { // first, since validation recurses
+		return gjson.Result{}, errTooDeep
+	}
+	if !gjson.ValidBytes(data) {
+		return gjson.Result{}, errNotJSON
+	}
+	return gjson.ParseBytes(data), nil
+}
+
+func tooDeep(data []byte) bool {
+	if bytes.Count(data, []byte("{"))+bytes.Count(data, []byte("[")) <= MaxDepth {
+		return false
+	}
+	depth, inString := 0, false
+	for i := 0; i < len(data) && depth <= MaxDepth; i++ {
+		switch c := data[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case inString:
+		case c == '{' || c == '[':
+			depth++
+		case c == '}' || c == ']':
+			depth--
+		}
+	}
+	return depth > MaxDepth
+}

@@ -1,0 +1,189 @@
+package origin
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"freshet/origin/sse"
+)
+
+// A poll is compared with the state that its topics have, not only with the poll before. So the same
+// step continues after a failover, and repairs a state after a partition or an eviction.
+
+const (
+	searchEvery  = 30 * time.Second // how often the cluster is asked for topics that a poll no longer names
+	restateEvery = 5 * time.Minute  // how often a state that stays partial is published in full
+)
+
+// polls is what a pull remembers between polls.
+type polls struct {
+	previous map[string][]sse.Event // by topic, the items of the last poll
+	restated map[string]time.Time   // by topic, when a state that is still partial was restated
+	searched time.Time
+}
+
+// reconcile commits the difference between the items of a poll and the state of the topics.
+func (p *pull) reconcile(ctx context.Context, events []sse.Event) error {
+	items := map[string][]sse.Event{}
+	for topic := range p.polls.previous {
+		items[topic] = nil
+	}
+	if time.Since(p.polls.searched) >= searchEvery {
+		for _, topic := range p.storedTopics(ctx, true) {
+			items[topic] = nil
+		}
+		p.polls.searched = time.Now()
+	}
+	for _, e := range events {
+		if topic := p.address(&e); topic != "" {
+			items[topic] = append(items[topic], e)
+		}
+	}
+	topics := slices.Sorted(maps.Keys(items))
+	states, err := p.states(ctx, topics)
+	if err != nil {
+		return err
+	}
+	for i, topic := range topics {
+		if items[topic], err = p.withoutOversize(ctx, topic, items[topic]); err != nil {
+			return err
+		}
+		switch list := items[topic]; {
+		case p.source.Mapper == nil:
+			p.reconcileDocument(topic, list[0], states[i])
+		case len(list) > 0 && list[0].Key == "":
+			p.reconcileList(topic, list, states[i])
+		default:
+			p.reconcileKeys(topic, list, states[i])
+		}
+	}
+	if err := p.flush(ctx); err != nil {
+		return err
+	}
+	for _, topic := range topics {
+		if len(items[topic]) == 0 {
+			delete(items, topic)
+			delete(p.polls.restated, topic)
+			delete(p.unread, topic)
+			p.topics.forget(topic)
+		}
+	}
+	p.polls.previous = items
+	return nil
+}
+
+// withoutOversize leaves out items beyond MaxEvent, with a gap. Their keys are then removed rather
+// than left at an old value.
+func (p *pull) withoutOversize(ctx context.Context, topic string, items []sse.Event) ([]sse.Event, error) {
+	kept := slices.DeleteFunc(items, func(e sse.Event) bool {
+		err := p.checkSize(&e)
+		if err != nil {
+			p.drop(droppedLarge, err)
+		}
+		return err != nil
+	})
+	if len(kept) == len(items) {
+		return kept, nil
+	}
+	return kept, p.gap(ctx, topic, hole{reason: gapLarge})
+}
+
+// reconcileDocument publishes an unmapped response as a snapshot, if it has changed.
+func (p *pull) reconcileDocument(topic string, document sse.Event, state State) {
+	if !sameValue(state.values()[""], document) {
+		p.add(topic, document)
+		p.batch.restate(topic, Restatement{Snapshot: true})
+	}
+}
+
+// reconcileList publishes the items without keys that the previous poll did not have. A successor
+// takes the topic's log for that poll; for a single item, only the newest event.
+func (p *pull) reconcileList(topic string, items []sse.Event, state State) {
+	previous := p.polls.previous[topic]
+	if p.polls.previous == nil {
+		if previous = slices.Collect(state.Log); len(items) == 1 {
+			previous = previous[max(len(previous)-1, 0):]
+		}
+	}
+	seen := make(map[string]bool, len(previous))
+	for _, e := range previous {
+		seen[string(wireForm(e))] = true
+	}
+	for _, e := range items {
+		if !seen[string(wireForm(e))] {
+			p.add(topic, e)
+		}
+	}
+}
+
+// reconcileKeys publishes the keys that changed, and removes those that vanished.
+func (p *pull) reconcileKeys(topic string, items []sse.Event, state State) {
+	last := make(map[string]int, len(items)) // of two items with one key, the later one counts
+	for i, e := range items {
+		last[e.Key] = i
+	}
+	held, previous := state.values(), State{Events: p.polls.previous[topic]}.values()
+	overflows := len(last) > state.MaxKeys
+	if state.Partial || overflows { // live subscribers still have the keys that the state has lost
+		for key, e := range previous {
+			if _, ok := held[key]; !ok {
+				held[key] = e
+			}
+		}
+	}
+	var vanished []string
+	shared := p.source.SharedKeys
+	for key, e := range held {
+		if _, listed := last[key]; listed || key == "" {
+			continue
+		}
+		if _, own := previous[key]; own || !p.source.SharedKeys && p.source.Mapper.Produces(topic, e) {
+			vanished = append(vanished, key)
+		} else {
+			shared = true
+		}
+	}
+	slices.Sort(vanished)
+
+	if !state.Partial {
+		delete(p.polls.restated, topic)
+	}
+	restate := state.Partial && !overflows && time.Since(p.polls.restated[topic]) >= restateEvery
+	// Removals go first if new keys would otherwise displace others before there is room.
+	removeFirst := restate || len(last)+len(vanished) > state.MaxKeys
+	remove := func() {
+		for _, key := range vanished {
+			p.add(topic, removal(held[key]))
+		}
+	}
+	if removeFirst {
+		remove()
+	}
+	for i, e := range items {
+		if last[e.Key] == i && (restate || !sameValue(held[e.Key], e)) {
+			p.add(topic, e)
+		}
+	}
+	if !removeFirst {
+		remove()
+	}
+	if restate {
+		p.polls.restated[topic] = time.Now()
+		if !shared { // otherwise the lost keys may be another publisher's
+			p.batch.restate(topic, Restatement{Keys: len(last)})
+		}
+	}
+}
+
+func sameValue(a, b sse.Event) bool {
+	return a.Type == b.Type && (bytes.Equal(a.Data, b.Data) || bytes.Equal(wireForm(a), wireForm(b)))
+}
+
+// wireForm returns an event as a log keeps it, with normalised line ends and valid UTF-8.
+func wireForm(e sse.Event) []byte {
+	body, _ := e.AppendBody(nil) // the Sink refuses an event that cannot be encoded
+	return body
+}

@@ -1,0 +1,133 @@
+// Package redis is the origin.Transport for Redis Streams and Redis Pub/Sub.
+//
+//	redis://HOST:PORT/DB?stream=KEY        resumes exactly, with a gap if entries were trimmed
+//	redis://HOST:PORT?channel=PATTERN      has no replay, so every reconnect is a gap
+//
+// It leaves nothing at the server: no consumer group and no acknowledgements. The client's own
+// retries are off, since a reconnect that the Source does not see would hide a gap.
+package redis
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+
+	"freshet/origin"
+)
+
+// Config describes a feed from Redis.
+type Config struct {
+	// URLs are those of the Source: servers with the same stream or channels. rediss:// uses TLS.
+	URLs []string
+	// Prefix is the Source's. A channel's name gives the topic below it.
+	Prefix string
+	// User and Password replace a login in the URL.
+	User, Password string
+	// TLS is for rediss://. nil = the system's authorities.
+	TLS *tls.Config
+}
+
+// A Transport reads one stream, or subscribes to channels. Make one with New.
+type Transport struct {
+	config Config
+	stream bool
+}
+
+// silenceClient keeps go-redis from writing to standard error what the Source logs anyway.
+var silenceClient = sync.OnceFunc(logging.Disable)
+
+// New checks the URLs. It turns off the process-wide logger of go-redis.
+func New(c Config) (*Transport, error) {
+	silenceClient()
+	var first target
+	for i, address := range c.URLs {
+		to, err := parseURL(address)
+		switch {
+		case err != nil:
+			return nil, err
+		case c.TLS != nil && to.url.Scheme != "rediss":
+			return nil, errors.New("ca and cert need a rediss:// url")
+		case i == 0:
+			first = to
+		case to.stream != first.stream || !slices.Equal(to.channels, first.channels):
+			return nil, errors.New("url: all URLs of a feed must name the same stream or channels")
+		}
+	}
+	return &Transport{c, first.stream != ""}, nil
+}
+
+// A target is what a URL names.
+type target struct {
+	url      *url.URL
+	database int
+	stream   string
+	channels []string
+}
+
+// errURL does not quote the URL, which may have a password.
+var errURL = errors.New("url: write redis://HOST:PORT/DB?stream=KEY or redis://HOST:PORT?channel=PATTERN")
+
+func parseURL(address string) (to target, err error) {
+	if to.url, err = url.Parse(address); err != nil || to.url.Hostname() == "" || to.url.Fragment != "" {
+		return to, errURL
+	}
+	query, err := url.ParseQuery(to.url.RawQuery)
+	to.stream, to.channels = query.Get("stream"), slices.Compact(slices.Sorted(slices.Values(query["channel"])))
+	if err != nil || len(query) != 1 || len(query["stream"]) > 1 || to.stream == "" && query.Get("channel") == "" {
+		return to, errURL
+	}
+	if to.database, err = strconv.Atoi(cmp.Or(strings.Trim(to.url.Path, "/"), "0")); err != nil || to.database < 0 {
+		return to, errURL
+	}
+	return to, nil
+}
+
+// Capabilities implements origin.Transport.
+func (t *Transport) Capabilities() origin.Capabilities {
+	return origin.Capabilities{Resume: t.stream, UniqueIDs: t.stream}
+}
+
+// patience is how long the server may take to answer, and how long a connection stays untested.
+const patience = 5 * time.Second
+
+// Dial implements origin.Transport.
+func (t *Transport) Dial(ctx context.Context, r origin.Request) (reader origin.Reader, err error) {
+	to, err := parseURL(r.URL)
+	if err != nil {
+		return nil, err
+	}
+	password, _ := to.url.User.Password()
+	options := &redis.Options{
+		Addr: net.JoinHostPort(to.url.Hostname(), cmp.Or(to.url.Port(), "6379")), DB: to.database,
+		Username: cmp.Or(t.config.User, to.url.User.Username()), Password: cmp.Or(t.config.Password, password),
+		Protocol: 2, DisableIdentity: true, PoolSize: 1, MaxRetries: -1, DialerRetries: 1,
+		DialTimeout: patience, ReadTimeout: patience,
+	}
+	if to.url.Scheme == "rediss" {
+		options.TLSConfig = cmp.Or(t.config.TLS, new(tls.Config)).Clone()
+		options.TLSConfig.ServerName = to.url.Hostname()
+	}
+	client := redis.NewClient(options)
+	ctx, cancel := context.WithCancel(ctx)
+	context.AfterFunc(ctx, func() { client.Close() }) // a context alone interrupts no read
+	if t.stream {
+		reader, err = openStream(ctx, cancel, client, to.stream, r)
+	} else {
+		reader, err = subscribe(ctx, cancel, client, to.channels, t.config.Prefix, r.MaxMessage)
+	}
+	if err != nil {
+		cancel()
+	}
+	return reader, err
+}

@@ -1,0 +1,108 @@
+package origin
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"freshet/origin/sse"
+)
+
+// A Store gives a Source access to the state of its topics, for polling and snapshots. Calls for
+// different topics run concurrently.
+type Store interface {
+	// State returns a topic's state. after is an id that the Sink has returned, or "": the state
+	// includes that event, unless the log has lost it.
+	State(ctx context.Context, topic, after string) (State, error)
+	// Topics lists the topics with a prefix that have events, at any relay. With keyed, it lists
+	// only those that have keys.
+	Topics(ctx context.Context, prefix string, keyed bool) []string
+	// Restate is like Sink.Append, for events that make the topic's state complete.
+	Restate(ctx context.Context, topic string, events []sse.Event, r Restatement) (committed int, id string, err error)
+}
+
+// State is what a topic holds.
+type State struct {
+	Events  []sse.Event         // what a subscriber gets with from=state, in order
+	Partial bool                // keys were lost
+	MaxKeys int                 // how many keys the topic keeps
+	Log     iter.Seq[sse.Event] // all retained events, in order
+}
+
+// A Restatement says how the events of one commit make a state complete.
+type Restatement struct {
+	Snapshot bool // the first event replaces all before it
+	Keys     int  // the last Keys events are all keys of the topic
+}
+
+// constantTopics returns the topics that every message of the pull is about.
+func (p *pull) constantTopics() []string {
+	if p.topic != "" {
+		return []string{p.topic}
+	}
+	return p.source.names
+}
+
+// storedTopics returns the topics that this pull or an earlier one may have written to.
+func (p *pull) storedTopics(ctx context.Context, keyed bool) []string {
+	topics := slices.Clone(p.constantTopics())
+	if p.topic == "" && p.source.Store != nil {
+		for _, prefix := range p.source.prefixes {
+			topics = append(topics, p.source.Store.Topics(ctx, prefix, keyed)...)
+		}
+	}
+	return topics
+}
+
+// states reads the state of each topic, including what this pull has committed to it.
+func (p *pull) states(ctx context.Context, topics []string) ([]State, error) {
+	states, errs := make([]State, len(topics)), make([]error, len(topics))
+	concurrently(len(topics), func(i int) {
+		states[i], errs[i] = p.source.Store.State(ctx, topics[i], p.unread[topics[i]])
+	})
+	for i, topic := range topics {
+		if errs[i] != nil {
+			return nil, fmt.Errorf("read the state of %s: %w", topic, errs[i])
+		}
+		delete(p.unread, topic)
+	}
+	return states, nil
+}
+
+// concurrently calls do with 0 to n-1, in a bounded number of goroutines.
+func concurrently(n int, do func(i int)) {
+	const maxGoroutines = 1024
+	var next atomic.Int64
+	work := func() {
+		for i := int(next.Add(1)); i <= n; i = int(next.Add(1)) {
+			do(i - 1)
+		}
+	}
+	var all sync.WaitGroup
+	for range min(n, maxGoroutines) - 1 {
+		all.Go(work)
+	}
+	work()
+	all.Wait()
+}
+
+// removal returns the event that removes e's key, with its last data.
+func removal(e sse.Event) sse.Event {
+	return sse.Event{Type: e.Type, Key: e.Key, Data: e.Data, Remove: true}
+}
+
+// values returns the newest event of each key of the state; that of "" has no key.
+func (s State) values() map[string]sse.Event {
+	values := make(map[string]sse.Event, len(s.Events))
+	for _, e := range s.Events {
+		if e.Remove {
+			delete(values, e.Key)
+		} else if !e.Control() {
+			values[e.Key] = e
+		}
+	}
+	return values
+}

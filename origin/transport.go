@@ -1,0 +1,88 @@
+package origin
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"freshet/origin/sse"
+)
+
+// A Transport connects to one kind of origin and yields its messages. The Source does the rest:
+// reconnects, mapping, deduplication, gaps and commits. A Transport whose origin can be read again
+// also implements History.
+type Transport interface {
+	// Capabilities returns the same value at every call.
+	Capabilities() Capabilities
+	// Dial makes one connection, which lasts until ctx ends or the Reader is closed. If the origin
+	// refuses, the error has a method HTTPStatus() int.
+	Dial(ctx context.Context, r Request) (Reader, error)
+}
+
+// Capabilities are what a Transport's origin guarantees.
+type Capabilities struct {
+	// Resume says that Dial continues after Request.After. Otherwise every reconnect is a gap.
+	Resume bool
+	// UniqueIDs says that the origin is a log: an id names one message, and a Reader knows its
+	// place before the first message.
+	UniqueIDs bool
+	// Poll, if positive, says that one message comes per interval and lists the whole state. The
+	// Source commits what differs from the topics' state, and a reconnect is no gap.
+	Poll time.Duration
+}
+
+// A Request has what a Transport needs for one connection.
+type Request struct {
+	URL   string // one of Source.URLs, or the expanded template; "" if the Source has neither
+	After string // the place to resume from; "" = from now on
+
+	// Expand replaces {topic} and {name} in a text, unescaped, if the feed is a template.
+	Expand func(text string) string
+	// Failure returns an error if a message is the provider's error report.
+	Failure func(message []byte) error
+
+	Header      http.Header  // a copy, which the Transport may change
+	Client      *http.Client // follows only the redirects that the feed allows
+	IdleTimeout time.Duration
+	MaxMessage  int // bytes; a Reader returns Oversize in place of a larger message
+}
+
+// typeOversize has a line feed, so that no event stream can forge it.
+const typeOversize = sse.ReservedPrefix + "\noversize"
+
+// Oversize returns the placeholder for a message that exceeds Request.MaxMessage.
+func Oversize() sse.Event { return sse.Event{Type: typeOversize} }
+
+// logTransport adapts Source.Open.
+type logTransport func(ctx context.Context, after string) (Reader, error)
+
+func (logTransport) Capabilities() Capabilities { return Capabilities{Resume: true, UniqueIDs: true} }
+
+func (open logTransport) Dial(ctx context.Context, r Request) (Reader, error) {
+	return open(ctx, r.After)
+}
+
+// request returns the Request for a connection. topic matters only to a template.
+func (s *Source) request(url, topic, after string) Request {
+	header := http.Header{"User-Agent": {"freshet"}}
+	for name, values := range s.Header {
+		header[http.CanonicalHeaderKey(name)] = values
+	}
+	r := Request{
+		URL: url, After: after, Failure: s.failure, Expand: func(text string) string { return text },
+		Header: header, Client: s.client, IdleTimeout: s.IdleTimeout,
+	}
+	_, r.MaxMessage = s.messageLimit()
+	if s.Template != "" {
+		r.Expand = func(text string) string { return fill(text, topic, topic[len(s.Prefix):]) }
+	}
+	return r
+}
+
+// messageLimit returns the setting that bounds a message, and its value.
+func (s *Source) messageLimit() (setting string, bytes int) {
+	if s.Mapper == nil || s.MaxEvent > s.MaxMessage {
+		return "max_event", s.MaxEvent
+	}
+	return "max_message", s.MaxMessage
+}

@@ -1,0 +1,233 @@
+// Package websocket is the origin.Transport for WebSocket providers.
+//
+// Dial connects and runs the login steps. Each message, text or binary, is then one message of the
+// feed. A WebSocket has no ids and no replay, so every reconnect is a gap.
+//
+// A connection owns one goroutine that reads, one that pings, and one for each repeated text. Close
+// waits for them.
+package websocket
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"freshet/origin"
+	"freshet/origin/internal/queue"
+	"freshet/origin/sse"
+)
+
+// A Step is one step after connecting. Set Text, Text and Every, or Wait.
+type Step struct {
+	Text  string        // is sent as a text message
+	Every time.Duration // if positive, Text is sent at this interval instead of at once
+	Wait  string        // the next step waits for a message that contains this
+}
+
+// Transport pulls ws:// and wss:// URLs.
+type Transport struct {
+	// Send is run in order after each connect. In a template, {topic} and {name} are replaced.
+	Send []Step
+	// DropAwaited keeps the messages that end a Wait out of the feed.
+	DropAwaited bool
+}
+
+const (
+	waitTimeout  = 10 * time.Second // for each Wait
+	maxHeldBytes = 32 << 20         // of messages that come during the steps
+	heldOverhead = 128              // counted for each of them
+)
+
+var errIdle = fmt.Errorf("the origin sent nothing for idle_timeout: %w", context.DeadlineExceeded)
+
+// Capabilities implements origin.Transport.
+func (*Transport) Capabilities() origin.Capabilities { return origin.Capabilities{} }
+
+// Dial implements origin.Transport. It returns when the last step is done.
+func (t *Transport) Dial(ctx context.Context, r origin.Request) (origin.Reader, error) {
+	c := &connection{request: r, queue: queue.New()}
+	ctx, c.cancel = context.WithCancelCause(ctx)
+	c.idle = time.AfterFunc(r.IdleTimeout, func() { c.cancel(errIdle) })
+	err := c.dial(ctx)
+	if err == nil {
+		err = c.login(ctx, t)
+	}
+	if err != nil {
+		err = cmp.Or(context.Cause(ctx), err)
+		c.Close()
+		return nil, err
+	}
+	c.running.Go(func() { c.pump(ctx) })
+	c.repeat(ctx, r.IdleTimeout/3, func() error { return c.ping(ctx) })
+	return c, nil
+}
+
+type connection struct {
+	// Static after Dial.
+	request origin.Request
+	socket  *websocket.Conn
+	queue   *queue.Queue
+	cancel  context.CancelCauseFunc
+	idle    *time.Timer // runs while the connection waits for the origin
+	running sync.WaitGroup
+
+	// Owned by Dial, then by pump.
+	held   []sse.Event // what came during the steps
+	buffer bytes.Buffer
+}
+
+func (c *connection) dial(ctx context.Context) error {
+	r := c.request
+	alive := func(context.Context, []byte) { c.idle.Reset(r.IdleTimeout) }
+	options := &websocket.DialOptions{
+		HTTPClient: r.Client, HTTPHeader: r.Header, Host: r.Header.Get("Host"),
+		OnPongReceived: alive,
+		OnPingReceived: func(ctx context.Context, payload []byte) bool { alive(ctx, payload); return true },
+	}
+	for name := range bytes.FieldsFuncSeq([]byte(r.Header.Get("Sec-WebSocket-Protocol")), func(r rune) bool { return r == ',' || r == ' ' }) {
+		options.Subprotocols = append(options.Subprotocols, string(name))
+	}
+	socket, resp, err := websocket.Dial(ctx, r.URL, options)
+	if err != nil {
+		if resp != nil && resp.StatusCode >= http.StatusMultipleChoices {
+			return origin.NewStatusError(resp)
+		}
+		return err
+	}
+	socket.SetReadLimit(-1) // read skips a large message, where the library would disconnect
+	c.socket = socket
+	// One watcher for the connection costs less than a context for each read.
+	context.AfterFunc(ctx, func() { socket.CloseNow() })
+	return nil
+}
+
+// login runs the steps. Errors name a step by its number, since its text may be secret.
+func (c *connection) login(ctx context.Context, t *Transport) error {
+	room := maxHeldBytes
+	for i, step := range t.Send {
+		text := []byte(c.request.Expand(cmp.Or(step.Wait, step.Text)))
+		send := func() error { return c.socket.Write(ctx, websocket.MessageText, text) }
+		var err error
+		switch {
+		case step.Wait != "":
+			timeout := time.AfterFunc(waitTimeout, func() {
+				c.cancel(fmt.Errorf("send[%d]: the awaited message did not come within %v", i, waitTimeout))
+			})
+			if err = c.await(text, &room); err == nil && t.DropAwaited {
+				c.held = c.held[:len(c.held)-1]
+			}
+			timeout.Stop()
+		case step.Every > 0:
+			c.repeat(ctx, step.Every, send)
+		default:
+			err = send()
+		}
+		if err != nil {
+			return fmt.Errorf("send[%d]: %w", i, err)
+		}
+	}
+	return nil
+}
+
+// await holds messages, up to and including one that contains part.
+func (c *connection) await(part []byte, room *int) error {
+	for {
+		m, err := c.read()
+		if err != nil {
+			return err
+		}
+		if err := c.request.Failure(m.Data); err != nil {
+			return err
+		}
+		c.held = append(c.held, m)
+		if bytes.Contains(m.Data, part) {
+			return nil
+		}
+		if *room -= len(m.Data) + heldOverhead; *room < 0 {
+			return fmt.Errorf("more than %d bytes came before the awaited message", maxHeldBytes)
+		}
+	}
+}
+
+// repeat calls do at an interval, until it fails. The reader finds out why.
+func (c *connection) repeat(ctx context.Context, every time.Duration, do func() error) {
+	c.running.Go(func() {
+		for tick := time.Tick(every); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick:
+				if do() != nil {
+					return
+				}
+			}
+		}
+	})
+}
+
+// ping keeps a quiet origin from looking dead. A missing pong is left to the idle timeout.
+func (c *connection) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, c.request.IdleTimeout/3)
+	defer cancel()
+	if err := c.socket.Ping(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return nil
+}
+
+func (c *connection) pump(ctx context.Context) {
+	c.idle.Stop()
+	for _, m := range c.held {
+		c.queue.Put(ctx, m)
+	}
+	c.held = nil
+	for {
+		m, err := c.read()
+		if err != nil {
+			c.queue.Fail(cmp.Or(context.Cause(ctx), err))
+			return
+		}
+		c.idle.Stop() // a slow commit is not the origin's silence
+		c.queue.Put(ctx, m)
+	}
+}
+
+func (c *connection) read() (sse.Event, error) {
+	const keepBuffer = 64 << 10
+	c.idle.Reset(c.request.IdleTimeout)
+	_, body, err := c.socket.Reader(context.Background())
+	if err != nil {
+		return sse.Event{}, err
+	}
+	defer func() {
+		if c.buffer.Reset(); c.buffer.Cap() > keepBuffer {
+			c.buffer = bytes.Buffer{}
+		}
+	}()
+	if _, err := c.buffer.ReadFrom(io.LimitReader(body, int64(c.request.MaxMessage)+1)); err != nil {
+		return sse.Event{}, err
+	}
+	if c.buffer.Len() > c.request.MaxMessage {
+		_, err := io.Copy(io.Discard, body)
+		return origin.Oversize(), err
+	}
+	return sse.Event{Data: bytes.Clone(c.buffer.Bytes())}, nil
+}
+
+func (c *connection) Next(ctx context.Context) ([]sse.Event, error) { return c.queue.Next(ctx) }
+
+func (*connection) Place() string { return "" }
+
+func (c *connection) Close() {
+	c.cancel(nil)
+	c.running.Wait()
+	c.idle.Stop()
+}
