@@ -2,6 +2,8 @@ package relay
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"freshet/origin/sse"
@@ -53,6 +55,9 @@ func (in *Intake) entry(e sse.Event) (entry ringbuf.Entry, err error) {
 		return entry, badField("event", "events of type %s are not passed on", clip(e.Type))
 	}
 	_, entry, err = in.relay.encode(nil, e)
+	if p, ok := errors.AsType[*Problem](err); ok && p.Limit != "" { // a log has only the text
+		err = fmt.Errorf("%w (%s)", err, p.Limit)
+	}
 	return entry, err
 }
 

@@ -186,6 +186,23 @@ type Feed struct {
 	Password string `key:"password"`
 	Token    string `key:"token"`
 	Creds    string `key:"creds"` // file
+
+	// How the origin is read.
+	Format    string        `key:"format"`    // sse or json; "" = by the content type
+	Poll      time.Duration `key:"poll"`      // 0 = the response is a stream
+	Send      []Step        `key:"send"`      // after each WebSocket connect
+	Resume    string        `key:"resume"`    // a query parameter for the last id, or NoResume
+	Redirects []string      `key:"redirects"` // other hosts that may be followed
+
+	// How its messages become events.
+	Each       string            `key:"each"`
+	MoreTopics []string          // if topic is a list: those after the first
+	EventKey   string            `key:"event_key"`
+	Event      string            `key:"event"`
+	Fail       map[string]string `key:"fail"`
+	Skip       []string          `key:"skip"`
+	Snapshot   string            `key:"snapshot"`
+	MaxMessage Bytes             `key:"max_message"` // before the mapping
 }
 
 // Default returns the configuration of a relay that was told nothing. The Reference has the values.
@@ -201,7 +218,7 @@ func Default() *Config {
 // defaultFeed has the values of a feed that sets nothing.
 func defaultFeed() Feed {
 	return Feed{
-		Retry: 2 * time.Second, Idle: 45 * time.Second, MaxEvent: 256 << 10,
+		Retry: 2 * time.Second, Idle: 45 * time.Second, MaxEvent: 256 << 10, MaxMessage: 8 << 20,
 		MaxPulls: 1000, MissFor: 5 * time.Second, MissRate: 50,
 	}
 }

@@ -74,8 +74,14 @@ func TestReferenceFeedsExample(t *testing.T) {
 	third := defaultFeed()
 	third.URL, third.Prefix, third.User, third.Password = []string{"nats://nats.example:4222/SCORES"}, "scores/", "relay", "password"
 	fourth := defaultFeed()
-	fourth.Template, fourth.Prefix = "https://origin.example/live/{topic}", "live/"
-	if diff := cmp.Diff([]Feed{first, second, third, fourth}, got.Feeds); diff != "" {
+	fourth.Template, fourth.Prefix = "https://origin.example/live/{name}", "live/"
+	socket, polled, redis := defaultFeed(), defaultFeed(), defaultFeed()
+	socket.URL, socket.Topic, socket.MoreTopics = []string{"wss://provider.example/stocks"}, "stocks/{sym}", []string{"stocks/all"}
+	socket.Send = []Step{{Text: "login secret"}, {Wait: "welcome"}, {Every: 10 * time.Second, Text: "ping"}}
+	socket.Fail, socket.Each, socket.EventKey, socket.Event = map[string]string{"status": "denied"}, "data", "{sym}", "{$.type}"
+	polled.URL, polled.Poll, polled.Topic = []string{"https://provider.example/live"}, 15*time.Second, "matches/live"
+	redis.URL, redis.Prefix = []string{"redis://redis.example:6379/0?stream=orders"}, "orders/"
+	if diff := cmp.Diff([]Feed{first, second, third, fourth, socket, polled, redis}, got.Feeds); diff != "" {
 		t.Errorf("the example's feeds, and that of a feed's defaults (-want +got):\n%s", diff)
 	}
 }

@@ -32,6 +32,9 @@ func (d *document) read(text []byte) {
 		d.syntax(err, text)
 		return
 	}
+	if d.feedsOnly {
+		root.Content[0] = onlyFeeds(root.Content[0])
+	}
 	d.section("", root.Content[0], reflect.ValueOf(d.config).Elem())
 
 	var second yaml.Node
@@ -109,6 +112,8 @@ func (d *document) value(path string, node *yaml.Node, v reflect.Value) {
 			return
 		}
 		list(d, path, node, target, d.feed)
+	case *[]Step:
+		list(d, path, node, target, d.step)
 	case *[]Token:
 		list(d, path, node, target, d.token)
 	case *[]string:
@@ -153,7 +158,7 @@ func list[T any](d *document, path string, node *yaml.Node, target *[]T, read fu
 
 func (d *document) feed(path string, node *yaml.Node) Feed {
 	feed := defaultFeed()
-	d.value(path, node, reflect.ValueOf(&feed).Elem())
+	d.value(path, d.topicList(path, node, &feed), reflect.ValueOf(&feed).Elem())
 	return feed
 }
 

@@ -158,7 +158,7 @@ feeds:
   - {url: [http://x/, tls://x/S], topic: a, token: b, creds: c}
   - {url: "natss://me:secret@x/S", topic: a}
 `, []string{
-			`freshet.yaml:3: feeds[0].url[0]: "ftp://x/" is not a URL of the form http(s)://HOST/PATH or nats://HOST:PORT/STREAM`,
+			`freshet.yaml:3: feeds[0].url[0]: "ftp://x/" is not a URL with a host and one of the schemes http(s), ws(s), redis(s), nats, tls`,
 			`freshet.yaml:3: feeds[0].topic: "../etc" has the segment ".."`,
 			`freshet.yaml:4: feeds[1]: needs topic, or prefix: where do its events go?`,
 			`freshet.yaml:4: feeds[1].name: "a" is the name of feeds[0] already`,
@@ -176,18 +176,18 @@ feeds:
 			`freshet.yaml:11: feeds[8].miss_rate: 0 is not between 1 and 1000000`,
 			`freshet.yaml:12: feeds[9].http3: needs https, not "http://y/"`,
 			`freshet.yaml:13: feeds[10].template: "https://{topic}.example/": ` + topicElsewhere,
-			`freshet.yaml:14: feeds[11].template: "https://user:{topic}@example/{topic}": ` + topicElsewhere,
+			`freshet.yaml:14: feeds[11].template: "example/{topic}": ` + topicElsewhere,
 			`freshet.yaml:15: feeds[12].template: "https://example:{topic}/": ` + topicElsewhere,
 			`freshet.yaml:16: feeds[13].template: "https://example/#{topic}": ` + topicElsewhere,
 			`freshet.yaml:18: feeds[15].topic: "freshet/a" is reserved: names that begin with "freshet/" are the relay's own`,
 			`freshet.yaml:19: feeds[16].prefix: "freshet/" begins the names of the relay's own topics`,
 			`freshet.yaml:20: feeds[17].http3: is for feeds over HTTP only`,
-			`freshet.yaml:20: feeds[17].headers: is for feeds over HTTP only`,
-			`freshet.yaml:20: feeds[17].max_event: is for feeds over HTTP only`,
+			`freshet.yaml:20: feeds[17].headers: is for feeds over HTTP or WebSocket only`,
+			`freshet.yaml:20: feeds[17].max_event: is for feeds over HTTP, WebSocket or Redis only`,
 			`freshet.yaml:21: feeds[18].url[1]: is another kind of origin than url[0]`,
 			`freshet.yaml:21: feeds[18].token: is for feeds over NATS only`,
 			`freshet.yaml:21: feeds[18].creds: is for feeds over NATS only`,
-			`freshet.yaml:22: feeds[19].url[0]: "x/S" is not a URL of the form http(s)://HOST/PATH or nats://HOST:PORT/STREAM`,
+			`freshet.yaml:22: feeds[19].url[0]: "x/S" is not a URL with a host and one of the schemes http(s), ws(s), redis(s), nats, tls`,
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

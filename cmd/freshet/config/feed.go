@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/textproto"
@@ -25,7 +26,7 @@ func parseFeeds(text string) ([]Feed, error) {
 		}
 		address, topic := word[:cut], word[cut+1:]
 		isPrefix := strings.HasSuffix(topic, "/")
-		switch isTemplate := strings.Contains(address, "{topic}"); {
+		switch isTemplate := namesTopic(address); {
 		case isTemplate && topic == "*":
 			feed.Template = address
 		case isTemplate && isPrefix:
@@ -44,14 +45,16 @@ func parseFeeds(text string) ([]Feed, error) {
 
 // Kinds of origins.
 const (
-	HTTP = "http" // a stream of Server-Sent Events
-	NATS = "nats" // a stream of JetStream
+	HTTP      = "http" // Server-Sent Events, JSON values, or polling
+	NATS      = "nats" // a stream of JetStream
+	WebSocket = "websocket"
+	Redis     = "redis" // a stream, or channels
 )
 
 // Kind says what the feed's origin is.
 func (f *Feed) Kind() string {
 	if len(f.URL) == 0 {
-		return HTTP // a template
+		return cmp.Or(kindOf(f.Template), HTTP)
 	}
 	return kindOf(f.URL[0])
 }
@@ -64,6 +67,10 @@ func kindOf(address string) string {
 		return HTTP
 	case "nats", "tls":
 		return NATS
+	case "ws", "wss":
+		return WebSocket
+	case "redis", "rediss":
+		return Redis
 	}
 	return ""
 }
@@ -75,7 +82,7 @@ func (l *loader) checkFeed(path string, f *Feed) {
 	case f.Template != "" && len(f.URL) > 0:
 		l.complain(path+".template", "goes without url: it is the URL")
 	case f.Template != "":
-		l.checkTemplate(path+".template", f.Template)
+		l.checkTemplate(path+".template", f)
 	case len(f.URL) == 0:
 		l.complain(path, "needs url, or template")
 	case f.Topic != "" && f.Prefix != "":
@@ -91,15 +98,18 @@ func (l *loader) checkFeed(path string, f *Feed) {
 		l.checkOrigin(fmt.Sprintf("%s.url[%d]", path, i), address, f.Kind())
 	}
 	l.checkKind(path, f)
+	l.checkProvider(path, f)
 	if f.HTTP3 {
 		for _, address := range append(slices.Clone(f.URL), f.Template) {
 			if strings.HasPrefix(address, "http:") {
-				l.complain(path+".http3", fmt.Sprintf("needs https, not %q", address))
+				l.complain(path+".http3", fmt.Sprintf("needs https, not %q", withoutSecrets(address)))
 			}
 		}
 	}
-	if f.Topic != "" {
-		l.checkTopic(path+".topic", f.Topic)
+	for _, topic := range f.AllTopics() {
+		if !strings.ContainsAny(topic, "{}") { // else it is checked with the mapping
+			l.checkTopic(path+".topic", topic)
+		}
 	}
 	if f.Prefix != "" {
 		switch name, ok := strings.CutSuffix(f.Prefix, "/"); {
@@ -122,7 +132,9 @@ func (l *loader) checkFeed(path string, f *Feed) {
 	within(l, path+".max_pulls", f.MaxPulls, 1, 1_000_000)
 	within(l, path+".miss_for", f.MissFor, time.Millisecond, time.Hour)
 	within(l, path+".miss_rate", f.MissRate, 1, 1_000_000)
-	if (f.Cert == "") != (f.Key == "") {
+	if f.Key != "" && f.Cert == "" {
+		l.complain(path+".key", "is the private key of a client certificate, and needs cert; for the key of events, write event_key")
+	} else if f.Cert != "" && f.Key == "" {
 		l.complain(path, "cert and key go together")
 	}
 }
@@ -130,9 +142,8 @@ func (l *loader) checkFeed(path string, f *Feed) {
 // checkOrigin checks one URL of a feed. What only one kind of origin knows is checked when the feed is opened.
 func (l *loader) checkOrigin(path, address, kind string) {
 	switch got := kindOf(address); {
-	case got == "" || got == HTTP && !isURL(address):
-		shown := address[strings.LastIndexByte(address, '@')+1:] // without a login
-		l.complain(path, fmt.Sprintf("%q is not a URL of the form http(s)://HOST/PATH or nats://HOST:PORT/STREAM", shown))
+	case got == "" || (got == HTTP || got == WebSocket) && !isWebURL(address):
+		l.complain(path, fmt.Sprintf("%q is not a URL with a host and one of the schemes http(s), ws(s), redis(s), nats, tls", withoutSecrets(address)))
 	case got != kind && kind != "":
 		l.complain(path, "is another kind of origin than url[0]")
 	}
@@ -142,49 +153,61 @@ func (l *loader) checkOrigin(path, address, kind string) {
 func (l *loader) checkKind(path string, f *Feed) {
 	usual := defaultFeed()
 	settings := []struct {
-		kind, key string
-		set       bool
+		kinds, key string
+		set        bool
 	}{
-		{HTTP, "http3", f.HTTP3},
-		{HTTP, "headers", len(f.Headers) > 0},
-		{HTTP, "idle_timeout", f.Idle != usual.Idle},
-		{HTTP, "max_event", f.MaxEvent != usual.MaxEvent},
-		{NATS, "user", f.User != ""},
-		{NATS, "password", f.Password != ""},
-		{NATS, "token", f.Token != ""},
-		{NATS, "creds", f.Creds != ""},
+		{"HTTP", "http3", f.HTTP3},
+		{"HTTP", "format", f.Format != ""},
+		{"HTTP", "poll", f.Poll != 0},
+		{"HTTP or WebSocket", "headers", len(f.Headers) > 0},
+		{"HTTP or WebSocket", "redirects", len(f.Redirects) > 0},
+		{"HTTP or WebSocket", "idle_timeout", f.Idle != usual.Idle},
+		{"HTTP, WebSocket or Redis", "max_event", f.MaxEvent != usual.MaxEvent && !f.HasMapping()},
+		{"WebSocket", "send", len(f.Send) > 0},
+		{"NATS or Redis", "user", f.User != ""},
+		{"NATS or Redis", "password", f.Password != ""},
+		{"NATS", "token", f.Token != ""},
+		{"NATS", "creds", f.Creds != ""},
 	}
 	for _, s := range settings {
-		if s.set && s.kind != f.Kind() && f.Kind() != "" {
-			l.complain(path+"."+s.key, fmt.Sprintf("is for feeds over %s only", strings.ToUpper(s.kind)))
+		if s.set && !strings.Contains(strings.ToLower(s.kinds), f.Kind()) {
+			l.complain(path+"."+s.key, fmt.Sprintf("is for feeds over %s only", s.kinds))
 		}
 	}
 }
 
 // checkTemplate makes sure that all requests, and the credentials in them, go to one server, since subscribers choose what {topic}
 // stands for.
-func (l *loader) checkTemplate(path, template string) {
-	const mark = "{topic}"
-	u, err := url.Parse(template)
+func (l *loader) checkTemplate(path string, f *Feed) {
+	u, err := url.Parse(f.Template)
+	example := strings.NewReplacer("{topic}", "1", "{name}", "1").Replace(f.Template)
+	shown := withoutSecrets(f.Template)
 	switch {
-	case !strings.Contains(template, mark):
-		l.complain(path, fmt.Sprintf("%q has no {topic} in it", template))
-	case err != nil && isURL(strings.ReplaceAll(template, mark, "1")), err == nil && strings.Contains(u.Fragment, mark):
-		l.complain(path, fmt.Sprintf("%q: {topic} may stand only in the path or the query, or subscribers would choose where the feed's credentials go", template))
+	case !namesTopic(f.Template) && !slices.ContainsFunc(f.Send, func(s Step) bool { return namesTopic(s.Text) }):
+		l.complain(path, fmt.Sprintf("%q has no {topic} in it", shown))
+	case err != nil && isWebURL(example), err == nil && namesTopic(u.Fragment):
+		l.complain(path, fmt.Sprintf("%q: {topic} may stand only in the path or the query, or subscribers would choose where the feed's credentials go", shown))
 		return
 	}
-	l.checkURL(path, template)
+	if !isWebURL(f.Template) {
+		l.complain(path, fmt.Sprintf("%q is not a URL of the form http(s)://HOST/PATH or ws(s)://HOST/PATH", shown))
+	}
+}
+
+func namesTopic(text string) bool {
+	return strings.Contains(text, "{topic}") || strings.Contains(text, "{name}")
+}
+
+func isWebURL(text string) bool {
+	if rest, ok := strings.CutPrefix(text, "ws"); ok {
+		text = "http" + rest
+	}
+	return isURL(text)
 }
 
 func isURL(text string) bool {
 	u, err := url.Parse(text)
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
-}
-
-func (l *loader) checkURL(path, address string) {
-	if !isURL(address) {
-		l.complain(path, fmt.Sprintf("%q is not a URL of the form http(s)://HOST/PATH", address))
-	}
 }
 
 // checkTopic checks a topic by the same rule as the relay, so that its events are not refused later.

@@ -164,7 +164,12 @@ feeds: []
 #      Authorization: Bearer ${ORIGIN_TOKEN}
 #    retry: 2s                          # base of the backoff between attempts, unless the origin names one
 #    idle_timeout: 45s                  # a connection that is silent for this long is cut and made anew
-#    max_event: 256KiB                  # a larger event is left out, with a gap
+#    max_event: 256KiB                  # a larger event is left out, with a gap. Raise limits.event_bytes with it
+#    format: ""                         # sse, or json for a sequence of JSON values; unset: by the content type
+#    resume: ""                         # the query parameter for the last id; none: the origin never replays
+#    skip: []                           # event types that are dropped
+#    snapshot: ""                       # the event type that replaces all before it
+#    redirects: []                      # other hosts that may be followed, without headers: HOST, HOST:PORT or *.DOMAIN
 #    ca: ""                             # PEM file: authorities trusted besides the system's
 #    cert: ""                           # PEM files: a certificate to show to the origin,
 #    key: ""                            # and its private key
@@ -176,8 +181,24 @@ feeds: []
 #    password: ${NATS_PASSWORD}
 #    token: ""                          # or a token,
 #    creds: ""                          # or a credentials file. ca, cert, key and retry are as above
-#  - template: https://origin.example/live/{topic} # {topic} in the path or the query: subscribers choose what it stands for
+#  - template: https://origin.example/live/{name} # in the path or the query: {topic}, or {name}, the topic without the prefix
 #    prefix: live/                      # only for topics that begin with this; unset: for all that no other feed has
 #    max_pulls: 1000                    # each relay pulls at most this many topics at a time. Those without subscribers give way
 #    miss_for: 5s                       # how long the origin is not asked again for a topic that it does not have
 #    miss_rate: 50                      # how many topics that it does not have the origin is asked for a second, in the long run
+#  - url: wss://provider.example/stocks
+#    send:                              # after each connect, in order
+#      - login ${ORIGIN_TOKEN}          # a text,
+#      - wait: welcome                  # part of a message to wait for,
+#      - {every: 10s, text: ping}       # or a text to repeat
+#    fail: {status: denied}             # {path: value} marks the provider's errors; "*": anything not empty
+#    each: data                         # path to a message's items; arrays are walked. Unset: the message
+#    topic: ["stocks/{sym}", stocks/all] # one or a list, with {path} into the item or {$.path} into the message
+#    event_key: "{sym}"                 # the event's key
+#    event: "{$.type}"                  # its type; unset: the SSE type
+#    max_message: 8MiB                  # a larger message is left out, with a gap; max_event limits its items
+#  - url: https://provider.example/live
+#    poll: 15s                          # request this often; publish what changed, remove the keys that vanished
+#    topic: matches/live
+#  - url: redis://redis.example:6379/0?stream=orders # or ?channel=orders:*; rediss:// for TLS; user and password as above
+#    prefix: orders/                    # the entry's field topic, or the channel, names the topic

@@ -56,6 +56,8 @@ type loader struct {
 	origin   map[string]string // by key, who set it last: "freshet.yaml:12"
 	emptied  map[string]string // by key, the complaint about an empty variable that widens access
 	problems Problems
+
+	feedsOnly bool // see LoadFeeds
 }
 
 // complain adds a problem, with the place where the key was set.
