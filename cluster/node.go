@@ -72,6 +72,7 @@ type Node struct {
 	ended         chan struct{}            // closed when the loop has ended, and takes no more inputs
 	started       chan struct{}            // closed when the loop takes inputs
 	joined        chan struct{}            // closed when this relay is ready
+	expectMet     atomic.Bool              // it has reached Expect relays once
 	notReady      atomic.Pointer[error]    // why it is not ready yet
 	keyCount      atomic.Int64             // publish keys that are remembered
 	outdated      atomic.Pointer[[]string] // see Outdated

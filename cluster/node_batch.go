@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 
 	"freshet/cluster/agree"
@@ -15,7 +16,7 @@ const maxRoundLogs = 5000
 // one log must be adjacent, and keep their order. Their bodies must never change afterwards. Keys and
 // errors are those of Commit.
 func (n *Node) CommitBatch(ctx context.Context, batch []ringbuf.Submission) {
-	err := n.CheckOwners()
+	err := cmp.Or(n.checkExpect(), n.CheckOwners())
 	for err == nil && len(batch) > 0 {
 		var runs []int // how many events each log has
 		size := 0

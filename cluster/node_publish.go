@@ -64,7 +64,7 @@ func refusal(topic string, o agree.Outcome) error {
 // Commit commits events in order, or returns an error if that is not possible; it implements relay.Logs. With a key, it leaves out events
 // that were committed before under that key and number.
 func (n *Node) Commit(ctx context.Context, topic, key string, number uint64, events []ringbuf.Entry) (id string, count uint64, fresh int, err error) {
-	if err := n.CheckOwners(); err != nil {
+	if err := n.checkPublish(topic); err != nil {
 		return "", 0, 0, err // at once: waiting would not help
 	}
 	copied := copyOf(events)
@@ -139,6 +139,11 @@ func visibleID(res agree.Result) string {
 // Feed commits events of a feed in order. If their topic has no owner it waits until ctx ends. mark names the feed, its owner and the pull.
 // Feed returns the id of the last event, or ErrStale if another relay owns the feed now.
 func (n *Node) Feed(ctx context.Context, topic string, mark agree.FeedMark, kind agree.Kind, events ...ringbuf.Entry) (id string, err error) {
+	for n.checkExpect() != nil {
+		if !pause(ctx, readyInterval) {
+			return "", context.Cause(ctx)
+		}
+	}
 	entries := copyOf(events).entries
 	for i := range entries {
 		entries[i].Feed, entries[i].Kind = mark, kind
@@ -178,7 +183,7 @@ func (n *Node) Erase(ctx context.Context, topic string) error {
 }
 
 func (n *Node) end(ctx context.Context, topic string, kind agree.Kind) error {
-	if err := n.CheckOwners(); err != nil {
+	if err := n.checkPublish(topic); err != nil {
 		return err
 	}
 	res, err := n.publish(ctx, topic, []agree.Entry{{Kind: kind}})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -79,6 +80,9 @@ func (n *Node) whyNotReady(ctx context.Context) error {
 		return err
 	}
 	reached, err := ask(ctx, n, n.relay.Reached)
+	if reached >= n.Expect {
+		n.expectMet.Store(true)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -100,6 +104,24 @@ func (n *Node) whyNotReady(ctx context.Context) error {
 		return fmt.Errorf("joining the cluster: %s did not report its topics yet", where)
 	}
 	return fmt.Errorf("joining the cluster: %d topics have no owner or no standby yet, at %s", topics, where)
+}
+
+// checkExpect refuses changes to a topic while a starting relay has not reached Expect relays. Its
+// disk may be stale, and it would fork the log.
+func (n *Node) checkExpect() error {
+	if n.Expect <= 1 || n.Alone || n.expectMet.Load() {
+		return nil
+	}
+	reason := fmt.Sprintf("this relay is starting, and has not reached %d relays yet (cluster.expect)", n.Expect)
+	return &Refusal{Status: http.StatusServiceUnavailable, Reason: reason}
+}
+
+// checkPublish returns why a log cannot take events now. Revocations do not wait for Expect.
+func (n *Node) checkPublish(log string) error {
+	if err := n.checkExpect(); err != nil && IsTopic(log) {
+		return err
+	}
+	return n.CheckOwners()
 }
 
 // announce tells the others the state of this relay by gossip.
