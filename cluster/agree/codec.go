@@ -54,7 +54,7 @@ var messages = [...]message{
 	18: of(func(c *coder, m *Pulled) { c.fields(&m.Topic, &m.Epoch, &m.Copy) }),
 	19: of(func(c *coder, m *Seal) { c.fields(&m.Topic, &m.Epoch) }),
 	20: of(func(c *coder, m *Owned) { c.fields(&m.Topic, &m.Epoch, &m.Seal) }),
-	21: of(func(c *coder, m *Offer) { c.fields(&m.Topic, &m.Serial, &m.Lost, &m.Entries, &m.Places) }),
+	21: of((*coder).offer),
 	22: of(func(c *coder, m *Adopted) { c.fields(&m.Topic, &m.Serial, &m.Places) }),
 	23: of(func(c *coder, m *Where) { c.fields(&m.Topic, &m.Ticket, &m.ID) }),
 	24: of(func(c *coder, m *There) { c.fields(&m.Topic, &m.Ticket, &m.Route, &m.At) }),
@@ -78,6 +78,7 @@ var messages = [...]message{
 		c.optionalGroup(tagLoss, m.Loss != Loss{}, func(c *coder) { c.loss(&m.Loss) })
 		c.evicted(&m.Evicted)
 	}),
+	36: of((*coder).resumes),
 	40: of(func(c *coder, m *Watched) { c.fields(&m.Topic, &m.Epoch, &m.On) }),
 	41: of(func(c *coder, m *NextState) { c.fields(&m.Topic, &m.Serial, &m.After, &m.UpTo) }),
 	42: of((*coder).statePart),

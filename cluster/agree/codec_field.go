@@ -111,6 +111,7 @@ func (c *coder) note(n *Note) {
 	c.branch(&n.Branch)
 	c.text(&n.OriginID)
 	c.position(&n.Vanished)
+	c.mergeNote(n)
 	c.optional(tagLostBefore, &n.LostBefore)
 }
 
@@ -147,6 +148,7 @@ func (c *coder) entry(e *Entry) {
 	c.fields(&e.Number, &e.ID, &e.Sum)
 	c.time(&e.Commit)
 	c.fields(&e.Kind, &e.Feed, &e.Body)
+	c.entryOriginal(e)
 }
 
 // time is in Unix milliseconds, by the clock of the relay that has the message; 0: none.

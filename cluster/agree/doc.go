@@ -78,7 +78,8 @@
 //     the owner of the older log stays; else the one that has a standby; else the one with the later epoch. The other steps down, and
 //     follows.
 //  2. The log that lost is now a lost branch. Each relay that holds it offers the events after the fork to the owner, which appends those
-//     that it does not have, and answers where each one stands now (merge.go).
+//     that it does not have, and answers where each one stands now (merge.go). If both branches changed a key, it appends the
+//     later value again (merge_values.go). If somebody may have missed events, it appends a gap (merge_gaps.go, resume_audit.go).
 //  3. When all have a place, the relay replaces the log that it shows. Each subscriber goes on in the new log, without the events that it
 //     has seen already (log_route.go).
 //
@@ -90,9 +91,10 @@
 //     the events of both sides: those of the lost branch come late, after newer ones.
 //  3. What was shown is not lost as long as one relay lives that holds it.
 //  4. A subscriber that comes to any relay with the last id that it saw gets each later event once, or is told of a gap.
+//  5. Every subscriber ends on each key's latest value, or is told of a gap or a partial state.
 //
 // After a partition, some clients may get some of its events twice. Most of them came with an id that an origin or a publisher chose: such an
-// id does not say on which side the client was (resume.go). The README of package cluster lists all cases.
+// id does not say on which side the client was (ids.go). docs/reference/guarantees.md lists all cases.
 //
 // # How to read the code
 //
@@ -106,7 +108,7 @@
 //	takeover.go claim.go standby.go handover.go      how a topic gets an owner and a standby
 //	publish.go commit.go end.go                      how an event is committed, and how a topic ends
 //	follow.go parent.go                              how the log comes to other relays
-//	merge.go resume.go log_route.go                  how a lost branch is merged, and where subscribers go on
+//	merge*.go resume*.go log_route.go ids.go         how a lost branch is merged, and where subscribers go on
 //	log*.go lineage.go records.go                    the log of a topic, and what is remembered of it
 //	feed.go source.go                                what an origin sends, and when it is asked
 //	forget.go room.go history.go survey.go           what is dropped, what is on the disk, whether all is safe

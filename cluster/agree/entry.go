@@ -7,7 +7,7 @@ type Kind uint8
 
 const (
 	Event Kind = iota
-	Gap        // the origin could not go on where the feed had stopped
+	Gap        // events may be missing: the origin could not resume a feed, or see merge_gaps.go
 	End        // no event: a request to end the topic
 	Erase      // a request to end the topic and to throw its events away
 	Last       // an event that also ends the topic; in the log it is an Event
@@ -26,6 +26,8 @@ type Entry struct {
 	Kind   Kind
 	Feed   FeedMark
 	Body   []byte
+
+	Original Original // of a merged event with a key; zero: Position and Commit are the original ones
 }
 
 // FeedMark says which pull of which feed an entry came from. It is zero for published events.

@@ -12,7 +12,8 @@ import "time"
 // feedPull is the newest pull of a feed that the topic's owner has seen.
 type feedPull struct {
 	mark      FeedMark
-	repeating bool // all events of this pull were known so far: the origin repeats what came before the cursor
+	repeating bool   // all events of this pull were known so far: the origin repeats what came before the cursor
+	began     uint64 // the log's head before the pull, or when this relay became the owner
 }
 
 // loadFeeds finds out what the log says about feeds, when this relay becomes the owner.
@@ -20,7 +21,7 @@ func (r *Relay) loadFeeds(t *topic) {
 	t.feeds, t.early = nil, nil
 	l := t.target()
 	for name, m := range l.marks {
-		put(&t.feeds, name, feedPull{mark: m})
+		put(&t.feeds, name, feedPull{mark: m, began: l.head()})
 		r.noteFormerPull(t, m)
 	}
 	if l.rare == nil {
@@ -53,7 +54,7 @@ func (r *Relay) admit(t *topic, e *Entry) (Result, bool) {
 		if p.mark.Epoch != e.Feed.Epoch {
 			r.noteFormerPull(t, e.Feed)
 		}
-		p = feedPull{e.Feed, true}
+		p = feedPull{e.Feed, true, l.head()}
 	}
 	at, known := l.findItem(e)
 	p.repeating = p.repeating && known
@@ -62,6 +63,9 @@ func (r *Relay) admit(t *topic, e *Entry) (Result, bool) {
 	delete(t.early, e.Sum)
 	if !p.repeating && !(known && early) {
 		return Result{}, false
+	}
+	if !p.repeating {
+		r.restateRepeated(t, e, p.began)
 	}
 	// If the answer is lost, the repetition gets the same one.
 	l.addPast(Record{Key: e.Key, At: at, Value: e.Number, Time: uint32(r.clock.Unix()), Count: 1})

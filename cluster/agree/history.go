@@ -155,6 +155,7 @@ func (r *Relay) Restored(now time.Time) {
 			l.spans = slices.Delete(l.spans, n-2, n-1)
 		}
 		if !r.cfg.Alone { // alone, nobody has what is not here
+			t.assumeResumes()
 			l.noteVanished(Position{Epoch: l.spans.newest(), Seq: l.head() + 1})
 		}
 	}

@@ -68,8 +68,9 @@ func (r *Relay) gapBody(name string, after Position) []byte {
 	return r.gapEvent(name, after)
 }
 
-// isLoss reports whether an entry stands for events that a disk has lost.
-func (e *Entry) isLoss() bool { return e.Kind == Gap && e.Feed.Name == "" }
+// isLoss reports whether an entry stands for events that a disk has lost. The gap of a merge
+// has no number.
+func (e *Entry) isLoss() bool { return e.Kind == Gap && e.Feed.Name == "" && e.Number > 0 }
 
 // restoreDamage is called before a page is applied to a topic.
 func (r *Relay) restoreDamage(t *topic, p *Page) {

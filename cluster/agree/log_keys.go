@@ -163,6 +163,7 @@ func (l *Log) allNew(entries []Entry) bool {
 func (l *Log) forget(now time.Time, keyAge time.Duration) {
 	defer l.weighRecords()
 	l.rare.dropBefore(l.base) // newestGone asks for that one
+	l.pruneOriginals()
 	most := max(fewRuns, l.kept()+l.kept()/8)
 	for l.runs.len() > 0 {
 		x := l.runs.at(l.runs.oldest)

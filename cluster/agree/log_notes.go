@@ -14,6 +14,9 @@ type Note struct {
 	OriginID string   // if it is not empty: of the event at Alias.Seq
 	Vanished Position // see Log.noteVanished
 
+	Value     MergedValue // if Value.Seq is not zero
+	ReusedIDs bool        // see ids.go
+
 	LostBefore uint64 // if not zero: values before this sequence may be missing from the state
 }
 
@@ -111,6 +114,12 @@ func (l *Log) allNotes(seq uint64) []Note {
 	if before := l.lostBefore(); before > 0 {
 		notes = append(notes, Note{LostBefore: before})
 	}
+	for _, v := range l.rare.originalsUpTo(max(seq, l.base)) {
+		notes = append(notes, Note{Value: v})
+	}
+	if l.reusesIDs() {
+		notes = append(notes, Note{ReusedIDs: true})
+	}
 	for _, a := range l.rare.aliases(l.base, seq) {
 		notes = append(notes, Note{Alias: a})
 	}
@@ -129,6 +138,10 @@ func (l *Log) apply(notes []Note) (placed bool) {
 			l.noteVanished(n.Vanished)
 		case n.LostBefore != 0:
 			l.markPartial(n.LostBefore - 1)
+		case n.Value.Seq != 0:
+			l.noteOriginal(n.Value)
+		case n.ReusedIDs:
+			l.noteReusedIDs()
 		default:
 			placed = l.alias(n.Alias.Seq, n.Alias.Former) || placed
 		}

@@ -14,6 +14,9 @@ type rarities struct {
 	odd      []oddEntry          // ascending by seq
 	feeds    map[Key]FeedMark    // by key, the pull of a feed for which a relay made it up
 	gone     goneEvent           // the newest of which another relay or the origin told the id
+
+	originals originals
+	reusedIDs bool // see ids.go
 }
 
 // goneEvent is an event that this log does not keep any more, or never had.
@@ -39,6 +42,9 @@ func (l *Log) noteRare(e *Entry) {
 	}
 	if l.rare == nil {
 		l.rare = &rarities{}
+	}
+	if e.Original != (Original{}) {
+		l.noteOriginal(MergedValue{e.Seq, e.Original})
 	}
 	if odd {
 		o := oddEntry{seq: e.Seq, kind: e.Kind, merged: e.Merged}
@@ -94,7 +100,7 @@ func (r *rarities) complete(e *Entry) {
 	e.Feed = r.feeds[e.Key]
 	e.Former = r.former(e.Seq)
 	if o := r.oddEntry(e.Seq); o.seq != 0 {
-		e.Kind, e.Merged = o.kind, o.merged
+		e.Kind, e.Merged, e.Original = o.kind, o.merged, r.original(e.Seq)
 		if o.sum != 0 {
 			e.Sum = o.sum
 		}
@@ -164,7 +170,9 @@ func (r *rarities) dropBefore(first uint64) {
 	}
 	if n := r.indexPlaced(first); n > 0 {
 		for _, a := range r.placed[:n] {
-			delete(r.at, a.Former)
+			if r.at[a.Former] == a.Seq { // else an event has replaced the gap that stood in for it
+				delete(r.at, a.Former)
+			}
 		}
 		r.placed = r.placed[n:]
 	}
@@ -182,4 +190,5 @@ func (r *rarities) cut(seq uint64) {
 	}
 	r.placed = r.placed[:n]
 	r.odd = r.odd[:r.indexOdd(seq+1)]
+	r.originals.list = r.originalsUpTo(seq)
 }

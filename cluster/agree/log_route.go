@@ -148,7 +148,7 @@ func (l *Log) byID(id string) (seq uint64, known bool) {
 		return seq, known
 	}
 	e, known := l.ring.Lookup(id)
-	return e.At.Seq, known && e.OwnID
+	return e.At.Seq, known && e.OwnID && string(e.ID) == id // Lookup also takes a position
 }
 
 // newestGone returns the newest event that is not kept and whose id is known. Whoever has seen it, and comes back with its id, may have
@@ -225,9 +225,7 @@ func (c *router) route(p Place) Route {
 		seen += q.to - q.from + 1
 	}
 	for _, a := range c.placed {
-		if a.Seq > c.visible || !slices.ContainsFunc(pieces, func(q lostRun) bool {
-			return q.epoch == a.Former.Epoch && q.from <= a.Former.Seq && a.Former.Seq <= q.to
-		}) {
+		if a.Seq > c.visible || !inRuns(pieces, a.Former) {
 			continue
 		}
 		placed++

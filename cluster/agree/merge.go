@@ -1,6 +1,11 @@
 package agree
 
-import "bytes"
+import (
+	"bytes"
+	"fmt"
+
+	"freshet/ringbuf"
+)
 
 // offerState is how events of a lost branch are offered to the owner: one part after another.
 type offerState struct {
@@ -33,15 +38,19 @@ func (r *Relay) offerUnmerged(t *topic) {
 		r.at(t, o.retry)
 		return
 	}
-	m := Offer{Topic: Topic(t.name), Lost: t.target().lost}
+	m := t.newOffer()
 	size := 0
 	for _, e := range t.unmerged {
 		l := t.target()
 		if at, placed := t.placed[e.Position]; placed && (at == (Position{}) || at.Epoch >= l.spans.newest() || l.has(at)) {
 			continue // else that owner has lost it since
 		}
-		if size += len(e.Body); len(m.Entries) == offerEntries || len(m.Entries) > 0 && size > offerBytes {
-			break
+		size += len(e.Body)
+		if n := len(m.Entries); n >= offerEntries || n > 0 && size > offerBytes {
+			// The gap of evictedSince stays with its neighbours.
+			if last := &m.Entries[n-1]; last.Position != e.Position && (last.Kind != Gap || last.Feed != valueOnly) {
+				break
+			}
 		}
 		m.Entries = append(m.Entries, e)
 	}
@@ -56,6 +65,11 @@ func (r *Relay) offerUnmerged(t *topic) {
 	o.to, o.serial, o.sent = to, m.Serial, r.now
 	r.send(to, m)
 	r.at(t, r.now.Add(r.cfg.Silence))
+}
+
+// newOffer returns an offer without entries.
+func (t *topic) newOffer() Offer {
+	return Offer{Topic: Topic(t.name), Lost: t.target().lost, Partial: t.unmergedPartial, ReusedIDs: t.log.reusesIDs()}
 }
 
 // source returns the owner of the log that is copied here. Only that one can say where an event of a lost branch stands, or how a
@@ -85,14 +99,17 @@ func (r *Relay) onOffer(t *topic, from string, m Offer) {
 
 // mergeOwn merges the lost branch that a new owner holds itself.
 func (r *Relay) mergeOwn(t *topic) {
-	for _, p := range r.merge(t, Offer{Entries: t.unmerged}) {
+	m := t.newOffer()
+	m.Entries = t.unmerged
+	for _, p := range r.merge(t, m) {
 		t.placed[p.Former] = p.At
 	}
 }
 
-// merge appends the events of a lost branch that this log lacks. They keep the positions that they had. Of an event that the log has
-// already, by its publish key or by the origin's id and bytes, only the other position is noted. Events from a feed whose origin gives no
-// ids are not merged, because this side pulled them, too.
+// merge appends the events of a lost branch that this log lacks, and then the values that need
+// restating (merge_values.go). Of an event that the log has already, by its publish key or by the
+// origin's id and bytes, only the other position is noted. Events of a feed without ids count only
+// as values: this side may have pulled them too, and nothing identifies them.
 func (r *Relay) merge(t *topic, m Offer) []Adoption {
 	l := t.target()
 	for _, b := range m.Lost {
@@ -102,40 +119,76 @@ func (r *Relay) merge(t *topic, m Offer) []Adoption {
 	for _, p := range m.Places {
 		aliased = l.has(p.At) && l.alias(p.At.Seq, p.Former) || aliased
 	}
-	places := make([]Adoption, 0, len(m.Entries))
-	for _, e := range m.Entries {
-		seq, known := l.findEvent(e)
-		switch {
-		case known:
-			for _, p := range append([]Position{e.Position}, e.Former...) {
-				aliased = l.alias(seq, p) || aliased
-			}
-		case e.Feed.Name != "" && !e.Feed.Named || t.ended().Erased():
-		default:
-			former := append([]Position{e.Position}, e.Former...)
-			e.Position, e.Former = Position{Epoch: t.own.epoch, Seq: l.head() + 1}, former
-			e.Commit = r.clock.UnixMilli()
-			if e.ID != "" && l.taken(e.ID) {
-				e.ID = ""
-			}
-			if e.Merged = true; e.Feed.Name != "" {
-				put(&t.early, e.Sum, e.Commit)
-			}
-			l.append(&e)
-			places = append(places, Adoption{former[0], e.Position})
+	values, head := newValueMerge(l), l.head()
+	ambiguous := false // a client may have resumed with an id at the wrong place
+	places := make([]Adoption, len(m.Entries))
+	for i, e := range m.Entries {
+		if places[i].Former = e.Position; t.ended().Erased() {
 			continue
 		}
-		at := Position{}
-		if known {
-			at = l.position(seq)
+		if l.idNamesAnother(&e) {
+			e.ID, m.ReusedIDs, ambiguous = "", true, true
 		}
-		places = append(places, Adoption{e.Position, at})
+		seq, known := l.findEvent(e)
+		if !known && e.Kind == Gap {
+			values.uncertain = values.uncertain || m.Partial
+			if e.Feed == valueOnly && !l.pulledToo(m.Entries[i+1:]) {
+				e.Feed = FeedMark{}
+			}
+		}
+		switch {
+		case known:
+			news := false
+			for _, p := range append([]Position{e.Position}, e.Former...) {
+				news = l.alias(seq, p) || news
+			}
+			evicted := seq <= l.base && !l.has(e.Position) // auditResumes cannot see it
+			if news || evicted {
+				values.known(e, seq)
+			}
+			ambiguous = ambiguous || evicted && e.ID != "" && !l.onlyFeedsEvictedSince(values.tree.fork(e.Position))
+			places[i].At, aliased = l.position(seq), aliased || news
+		case e.Feed.Name != "" && !e.Feed.Named:
+			values.dropped(&e)
+		default:
+			values.late(&e)
+			places[i].At = r.appendLate(t, e)
+		}
+	}
+	if ambiguous || values.uncertain {
+		r.appendGap(t, fmt.Sprint("merged ", m.Entries[len(m.Entries)-1].Position))
+	}
+	for _, v := range values.restatements() {
+		r.appendMerged(t, Entry{Key: r.newKey(), Original: v.Original, Body: v.body})
+	}
+	// A late snapshot or complete poll says nothing about the keys that this log has lost.
+	if values.uncertain || l.head() > head && l.ring != nil && l.ring.Partial() {
+		l.markPartial(l.head())
+	}
+	if m.ReusedIDs {
+		l.noteReusedIDs()
+	}
+	if t.resumed != nil {
+		t.resumed.unaudited = true
 	}
 	if aliased {
 		r.merged(t, l)
 	}
 	t.mark(r)
 	return places
+}
+
+// appendLate appends an event of a lost branch, and returns its new position.
+func (r *Relay) appendLate(t *topic, e Entry) Position {
+	if key, _ := ringbuf.KeyOf(e.Body); len(key) > 0 {
+		e.Original = e.original()
+	}
+	e.ID, e.Former = t.visibleID(&e), append([]Position{e.Position}, e.Former...)
+	if e.Feed.Name != "" {
+		put(&t.early, e.Sum, r.clock.UnixMilli())
+	}
+	r.appendMerged(t, e)
+	return t.target().position(t.target().head())
 }
 
 // adoptions says where events that stood on lost branches stand in this log.
@@ -150,11 +203,12 @@ func (l *Log) adoptions() []Adoption {
 
 // findEvent returns where an event of another log stands in this one.
 func (l *Log) findEvent(e Entry) (seq uint64, known bool) {
-	if seq, known = l.find(e.Position); known {
-		return seq, true
+	find := l.findValue
+	if e.Kind == Gap {
+		find = l.find
 	}
-	for _, p := range e.Former {
-		if seq, known = l.find(p); known {
+	for _, p := range append([]Position{e.Position}, e.Former...) {
+		if seq, known = find(p); known {
 			return seq, true
 		}
 	}

@@ -209,6 +209,9 @@ type (
 		Lost    []Branch
 		Entries []Entry
 		Places  []Adoption // what the sender knows of other events, which the owner may not; in the first Offer only
+
+		Partial   bool // the branch has changed keys whose values or tombstones it no longer has
+		ReusedIDs bool // see ids.go
 	}
 	// Adopted answers Offer once all its events are committed. Places says where each one stands now.
 	Adopted struct {

@@ -392,6 +392,8 @@ func (r *Relay) appendPublication(t *topic, entries []Entry) Result {
 		}
 		if !known {
 			res = r.appendNew(t, &entries[i])
+		} else if t.usesPositions() && !l.keeps(res.Position) {
+			res.ID = ""
 		}
 		switch res.Outcome {
 		case Committed:
@@ -436,9 +438,7 @@ func (r *Relay) appendNew(t *topic, e *Entry) Result {
 	if e.Kind == Last {
 		placed.Kind = Event
 	}
-	if e.ID != "" && l.taken(e.ID) {
-		placed.ID = ""
-	}
+	placed.ID = t.visibleID(e)
 	l.append(&placed)
 	return Result{Outcome: Committed, Position: placed.Position, ID: placed.ID, Count: e.Number}
 }

@@ -208,6 +208,8 @@ func (r *Relay) Receive(now time.Time, from string, m Message) {
 		r.onAdopted(t, from, m)
 	case Forgotten:
 		r.onForgotten(t, from, m)
+	case Resumes:
+		t.noteResumes(m.Ranges...)
 	case Where:
 		r.onWhere(t, from, m)
 	case There:

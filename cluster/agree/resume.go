@@ -29,7 +29,7 @@ func (r *Relay) Resume(now time.Time, name, id string, ticket uint64) {
 	s := &resume{ticket: ticket, id: id, until: r.now.Add(r.cfg.Patience)}
 	if len(t.resumes) > 0 { // those who wait are looked at when something changes, and after every Pause
 		if route, done := r.answerResume(t, s); done {
-			r.decide(Resumed{ticket, route})
+			r.resumeAt(t, s, route)
 		} else {
 			t.resumes = append(t.resumes, s)
 		}
@@ -49,7 +49,7 @@ func (r *Relay) resume(t *topic) {
 	waiting := t.resumes[:0]
 	for _, s := range t.resumes {
 		if route, done := r.answerResume(t, s); done {
-			r.decide(Resumed{s.ticket, route})
+			r.resumeAt(t, s, route)
 		} else {
 			waiting = append(waiting, s)
 			r.in(t, r.cfg.Pause)
@@ -57,6 +57,32 @@ func (r *Relay) resume(t *topic) {
 	}
 	clear(t.resumes[len(waiting):])
 	t.resumes = waiting
+}
+
+// resumeAt answers a subscriber. If an origin's id leaves open what it has seen, a gap comes first.
+func (r *Relay) resumeAt(t *topic, s *resume, route Route) {
+	l := t.log
+	seq, byOrigin := l.byID(s.id)
+	if gone := l.newestGone(); !byOrigin && s.id == gone.id {
+		seq, byOrigin = gone.seq, true
+	}
+	if byOrigin && route.Found == Known {
+		route.Vanished = route.Vanished || l.mayRepeat(seq, &route)
+		if !route.Vanished && !r.cfg.Alone {
+			t.noteResumes(Range{l.position(seq).Epoch, seq, seq})
+			r.shareResumes(t)
+		}
+	}
+	if route.Vanished && l.ring != nil && l.ring.HasKeys() {
+		// A state follows the gap and replaces what the client knew, so it needs every later event.
+		route = Route{After: route.After, Vanished: true}
+	}
+	r.decide(Resumed{s.ticket, route})
+}
+
+// mayLagMerge reports whether other relays may already show a merged log while this one does not.
+func (r *Relay) mayLagMerge(t *topic) bool {
+	return t.staged != nil || !r.complete(t) && r.now.Before(r.lastArrivalSettled().Add(r.cfg.Patience))
 }
 
 // answerResume finds the answer for one subscriber; false: it has to wait. An id that is unknown here may be known to the owner, or be of
@@ -73,7 +99,10 @@ func (r *Relay) answerResume(t *topic, s *resume) (Route, bool) {
 		now = time.Time{}
 	}
 	route, late := t.routeID(s.id, now), waited || !r.now.Before(s.until)
+	_, byOrigin := t.log.byID(s.id)
 	switch {
+	case byOrigin && !late && r.mayLagMerge(t): // the client may have seen the event in the merged log
+		return Route{}, false
 	case route.Found == Known && route.Missing && (route.Vanished || r.cfg.Alone) && (t.opened || late):
 		return afterLoss(route, s.id), late || r.cfg.Alone // else another relay may soon bring what is missing
 	case route.Found == Known && (t.opened || late): // if another log replaces this one, Replace takes the subscriber along

@@ -18,11 +18,13 @@ type checker struct {
 	first         map[string]map[string][]*node  // topic -> event -> who held it when it was first shown
 	event         map[string]map[string]Entry    // topic -> event, as it was then
 	lives         map[string]map[string][]int
+	writes        map[string]map[string]write // topic -> event
 	acked         map[string]map[string]bool
 	timesLost     map[string]map[string]int          // how often all relays that held it were killed
 	entries       map[string]map[Position]Entry      // as first shown
 	formerAtFirst map[string]map[Position][]Position // Former when it was first shown
 	evicted       map[string]map[Position]bool
+	diedWithRelay map[string]map[Position]bool     // no other running relay knew the position
 	strayRepeats  map[string]map[string]bool       // see noteStrayRepeat
 	byOriginID    map[string]map[string][]Position // topic -> origin id -> where it was first shown
 	promises      map[string]map[uint64]bool       // relay/life/topic -> the epochs that it has promised
@@ -54,7 +56,7 @@ type sending struct {
 
 func newChecker(w *world) *checker {
 	return &checker{
-		died:  -time.Minute,
+		died: -time.Minute, diedWithRelay: map[string]map[Position]bool{}, writes: map[string]map[string]write{},
 		links: map[bool]int{}, strayRepeats: map[string]map[string]bool{}, byOriginID: map[string]map[string][]Position{}, event: map[string]map[string]Entry{},
 		since: map[string]map[string]firstPublish{}, taken: map[string]map[string]acceptance{}, w: w, places: map[string]map[Position]string{}, first: map[string]map[string][]*node{},
 		lives: map[string]map[string][]int{},
@@ -112,6 +114,10 @@ func (c *checker) sent(n *node, m Envelope) {
 		if m.Owner != "" {
 			maps.DeleteFunc(c.promises[id], func(p uint64, _ bool) bool { return sameRelay(p, m.Epoch) })
 		}
+	case Append:
+		c.noteWrites(m.About(), m.Copy.Entries)
+	case Offer:
+		c.noteWrites(m.About(), m.Entries)
 	case Enlist:
 		c.claims[fmt.Sprint(m.About(), "/", m.Epoch)] = m.Base
 	case Have:
@@ -227,6 +233,14 @@ func (c *checker) gap(s *subscriber, rt Route, came bool) {
 	}
 }
 
+// ambiguous is called when a client that came with an origin's id gets a gap and loses nothing.
+func (c *checker) ambiguous(s *subscriber, l *Log) {
+	c.gaps++
+	if len(l.rare.aliases(l.base, l.head())) == 0 || c.w.calm && !c.forked {
+		c.fail("%s was told at %s that %q of %s is ambiguous, and there was no partition", s.name, s.node.name, s.id, s.topic)
+	}
+}
+
 // lacksEvicted says that a client lacks an event that a log kept once. A full ring evicts some when a lost branch is merged.
 func (c *checker) lacksEvicted(s *subscriber, l *Log) bool {
 	first := uint64(1)
@@ -304,7 +318,16 @@ func (c *checker) watchEvictions(n *node, do func()) {
 }
 
 // eventName returns the name by which the checker knows an event, wherever it stands and whoever published it.
-func eventName(e Entry) string { return string(e.Body[bytes.LastIndexByte(e.Body, '\n')+1:]) }
+func eventName(e Entry) string {
+	name := string(e.Body[bytes.LastIndexByte(e.Body, '\n')+1:])
+	if madeByMerge(e) {
+		return fmt.Sprintf("%s#%x", name, e.Key[:6])
+	}
+	return name
+}
+
+// madeByMerge says that an entry is a restated value or a gap.
+func madeByMerge(e Entry) bool { return e.Number == 0 && !e.Key.chosen() }
 
 // knownAt returns where an event stands according to a log, in it or in another one.
 func (l *Log) knownAt(e Entry) (at Position, known bool) {
@@ -382,6 +405,16 @@ func (c *checker) shown(n *node, topic string, entries []Entry, held string) {
 			continue
 		}
 		places[e.Position] = eventName(e)
+		c.noteWrites(topic, []Entry{e})
+		if e.ID != "" && c.w.plan.relayIDs {
+			c.fail("%v of %s has the id %q", e.Position, topic, e.ID)
+		}
+		if e.Kind == Gap {
+			c.notices["gap in the log"]++
+		}
+		if madeByMerge(e) && c.w.calm && !c.forked {
+			c.fail("%v of %s is %q, and there was no partition", e.Position, topic, e.Body)
+		}
 		sub(c.entries, topic)[e.Position] = e
 		sub(c.formerAtFirst, topic)[e.Position] = e.Former
 		if e.ID != "" {
@@ -492,6 +525,7 @@ func (c *checker) answered(n *node, topic string, e Entry, first, posted time.Du
 func (c *checker) killed(n *node) {
 	c.died = c.w.now
 	c.endKilled(n)
+	c.notePositionsKilled(n)
 	for topic, first := range c.first {
 		if topic == theFeed { // cursors are not merged
 			continue

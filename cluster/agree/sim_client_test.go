@@ -147,6 +147,10 @@ type subscriber struct {
 	came time.Duration // when it last connected
 	away time.Duration // the longest time that it then waited for its stream to go on
 
+	values  values
+	partial bool    // its last state said so
+	skipped []Entry // see checker.skippedByID
+
 	seen        []Entry  // transcript
 	start       Position // the position before the first event that it must get
 	gap         int      // index into seen of the last gap
@@ -163,7 +167,8 @@ type transition struct {
 	id   string // with which it came
 	was  Place
 
-	twofold bool // the relay knew that the event with this id also stood on a lost branch
+	log     *router // what the relay knew
+	twofold bool    // the relay knew that the event with this id also stood on a lost branch
 }
 
 type transitionKind uint8
@@ -173,6 +178,7 @@ const (
 	forgotBranch                            // the same, and it had seen a lost branch, of which the id says nothing
 	fromUnknownBranch                       // it came from a branch that this relay does not know, or whose end is lost
 	toldOfLoss                              // it was told that the last events which it had seen are lost
+	toldOfAmbiguity                         // it came with an origin's id, and got a gap because events may repeat
 	rerouted                                // it got a new route, for whatever reason
 	thirdBranch                             // it had seen three branches, and a Place has room for two
 )
@@ -180,7 +186,7 @@ const (
 func (s *subscriber) addTransition(kind transitionKind) {
 	l := s.node.r.topics[s.topic].log
 	seq, _ := l.byID(s.id)
-	s.transitions = append(s.transitions, transition{len(s.seen), kind, s.id, s.place, len(l.rare.former(seq)) > 0})
+	s.transitions = append(s.transitions, transition{len(s.seen), kind, s.id, s.place, l.router(), len(l.rare.former(seq)) > 0})
 }
 
 // between says that a client made such a transition between two events that it got.
@@ -240,6 +246,7 @@ func (s *subscriber) opened() {
 // restart goes on from the oldest event that is kept.
 func (s *subscriber) restart(g *ring) {
 	s.cursor, s.skip, s.lost, s.missing = g.base, nil, Position{}, false
+	s.values, s.partial = stateAt(s.node.r.topics[s.topic].log, g.base)
 	s.start = s.node.r.topics[s.topic].log.position(g.base)
 	s.place, s.id, s.origin, s.seenLostBranch = Place{At: s.start}, s.start.String(), false, false
 }
@@ -269,7 +276,10 @@ func (s *subscriber) follow(rt Route, came bool) {
 	case s.place.Lost != (Position{}) && rt.Lost != (Position{}) && rt.Lost != s.place.Lost && !l.has(s.place.Lost):
 		s.addTransition(thirdBranch)
 	}
-	if rt.Vanished {
+	if rt.Vanished && s.origin {
+		s.w.check.ambiguous(s, l)
+		s.addTransition(toldOfAmbiguity)
+	} else if rt.Vanished {
 		s.w.check.vanished(s)
 		s.addTransition(fromUnknownBranch)
 		s.addTransition(toldOfLoss)
@@ -282,7 +292,8 @@ func (s *subscriber) follow(rt Route, came bool) {
 	}
 	s.cursor, s.skip, s.lost, s.missing = rt.After, rt.Skip, rt.Lost, rt.Missing
 	s.place = Place{At: l.position(rt.After), Lost: rt.Lost}
-	if rt.Vanished { // it gets a gap event, which has an id
+	if rt.Vanished { // it gets a gap event, which has an id, and the state
+		s.values, s.partial = stateAt(l, rt.After)
 		s.id, s.origin, s.seenLostBranch = s.place.String(), false, s.lost != (Position{})
 	}
 }
@@ -317,6 +328,10 @@ func (s *subscriber) read(g *ring) {
 		s.fresh = false
 		s.seenLostBranch = s.lost != (Position{})
 		s.seen = append(s.seen, e)
+		s.values.apply(e.Body)
+		if s.w.trace != nil {
+			s.w.logf("    %s reads %v %q formerly %v", s.name, e.Position, e.Body, e.Former)
+		}
 		if s.id, s.origin = e.ID, e.ID != ""; !s.origin {
 			s.id = s.place.String()
 		}
@@ -391,7 +406,7 @@ const streamer = "p9"
 func published(name string) Entry {
 	who, digits, _ := strings.Cut(name, "-")
 	count, _ := strconv.Atoi(digits)
-	e := Entry{Key: KeyOf(name), Body: append(subject(count), name...)}
+	e := Entry{Key: KeyOf(name), Body: []byte(name)}
 	if who == streamer {
 		e.Key, e.Number = KeyOf(who), uint64(count)
 	}
@@ -434,6 +449,7 @@ func (p *publisher) post() {
 	for count := p.count - p.group + 1; count <= p.count; count++ {
 		name := fmt.Sprintf("p%d-%d", p.id, count)
 		e := published(name)
+		e.Body = append(subject(count, began), e.Body...)
 		if p.w.plan.ids && count%3 != 0 {
 			e.ID = "id:" + name
 		}

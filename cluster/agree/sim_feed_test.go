@@ -7,7 +7,7 @@ import (
 )
 
 // theFeed is the feed's own topic: its entries are cursors, and its owner pulls.
-const theFeed = "feed"
+const theFeed = "feed:origin"
 
 // originServer is what the feed pulls: a stream of events with ids, each for a topic.
 type originServer struct {
@@ -21,7 +21,7 @@ type originServer struct {
 	reached int // how many items have been published at most
 }
 
-type item struct{ topic, id, body string }
+type item struct{ topic, id, subject, body string }
 
 func (o *originServer) next() {
 	if o.stop {
@@ -35,8 +35,8 @@ func (o *originServer) next() {
 		}
 	}
 	it := item{topic: o.w.plan.topics[o.w.rng.IntN(len(o.w.plan.topics))], body: "f" + strconv.Itoa(n)}
-	it.id = "id:" + it.body
-	if n > 10 && o.w.rng.IntN(30) == 0 { // another event under an old id
+	it.id, it.subject = "id:"+it.body, string(subject(n, o.w.now))
+	if n > 10 && o.w.rng.IntN(30) == 0 && o.w.plan.reuse { // another event under an old id
 		it.id = o.items[n-1-o.w.rng.IntN(5)].id
 	}
 	o.items = append(o.items, it)
@@ -103,7 +103,7 @@ func (p *puller) pass(mark FeedMark) {
 		return
 	}
 	it := w.origin.items[p.next]
-	entries := []Entry{{ID: it.id, Body: []byte(it.body), Feed: mark}}
+	entries := []Entry{{ID: it.id, Body: []byte(it.subject + it.body), Feed: mark}}
 	e := &entries[0]
 	if w.mutate == forgetEpoch { // it counts as from the newest pull, whoever publishes it
 		for _, o := range w.nodes {

@@ -3,6 +3,7 @@ package agree
 import (
 	"slices"
 	"testing"
+	"time"
 )
 
 const (
@@ -163,8 +164,8 @@ func TestMutations(t *testing.T) {
 		from int
 	}{
 		{skipFence, 134}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 10}, {forgetAlias, 10}, {doubleCommit, 1},
-		{forgetEpoch, 28}, {keepOldEpoch, 1250}, {forgetItem, 28}, {forgetLost, 198}, {believeUnknown, 3470},
-		{switchOwner, 4}, {noDetours, 17}, {publishEarly, 100}, {keepPromises, 3380}, {trustGossip, 211}, {forgetEnd, 1}, {skipBatch, 1},
+		{forgetEpoch, 28}, {forgetItem, 28}, {forgetLost, 198}, {believeUnknown, 3470},
+		{switchOwner, 4}, {noDetours, 17}, {publishEarly, 100}, {trustGossip, 211}, {forgetEnd, 1}, {skipBatch, 1},
 	} {
 		t.Run(string(m.mutation), func(t *testing.T) {
 			n := max(2000, *simSeeds)
@@ -181,4 +182,47 @@ func TestMutations(t *testing.T) {
 			t.Logf("seed %d: %s", first, caught)
 		})
 	}
+}
+
+// Random schedules rarely need these steps of the protocol. Each script passes, and fails without its step.
+func TestScriptedMutations(t *testing.T) {
+	for m, passes := range map[mutation]func(*testing.T, mutation) bool{
+		keepPromises: ownerOutlivesACandidacy,
+		keepOldEpoch: feedOutlivesALostBranch,
+	} {
+		if !passes(t, "") {
+			t.Errorf("the script for %q fails without the mutation", m)
+		}
+		if passes(t, m) {
+			t.Errorf("the script does not notice %q", m)
+		}
+	}
+}
+
+// Relay a joins, gets a promise from d, and gives up because b owns the topic. Then b needs d as its standby.
+func ownerOutlivesACandidacy(t *testing.T, m mutation) bool {
+	s := newScenario(t, "abcd", smallRing)
+	s.split("a", "bcd")
+	s.publish("b", "first")
+	s.pass(10 * time.Second)
+	s.mutate = m
+	s.connect("abcd")
+	s.relays["a"].Open(s.now, s.topic, false)
+	s.deliver()
+	s.split("a", "c", "bd")
+	return !slices.Contains(s.notices, "b fenced") && s.commit("b", scripted("second")).Outcome == Committed
+}
+
+// The topic's owner has seen a later epoch of the feed, from a puller that has lost since.
+func feedOutlivesALostBranch(t *testing.T, m mutation) bool {
+	s := newScenario(t, "ab", smallRing)
+	s.mutate = m
+	feed := topicRanked("feed:", "ba")
+	s.relays["b"].Open(s.now, feed, true)
+	s.pass(time.Second)
+	bring := func(at string, epoch uint64) Outcome {
+		return s.commit(at, Entry{Body: []byte("x"), Feed: FeedMark{Name: feed, Epoch: epoch, Pull: 1}}).Outcome
+	}
+	return bring("a", s.epochs[feed]+5<<nonceBits) == Committed &&
+		bring("b", s.epochs[feed]) == Stale && bring("b", s.epochs[feed]) == Committed
 }

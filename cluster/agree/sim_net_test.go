@@ -4,6 +4,8 @@ import (
 	"container/heap"
 	"math/rand/v2"
 	"time"
+
+	"freshet/ringbuf"
 )
 
 // A world is a whole cluster in virtual time: relays, a network between them, gossip and clients. One seed always gives the same run.
@@ -404,9 +406,13 @@ func (w *world) boot(n *node) {
 	n.pull = nil
 	n.member.State = Ready
 	n.r = New(Config{
-		Name: n.name, Nonce: uint32(n.id*maxLives + n.life), Limits: w.plan.limits, Linger: 3 * time.Second,
+		Name: n.name, Nonce: uint32(n.id*maxLives + n.life), Linger: 3 * time.Second,
+		Rules:    &ringbuf.Rules{Default: ringbuf.Rule{Limits: w.plan.limits, RelayIDs: w.plan.relayIDs}},
 		Patience: 5 * time.Second, History: w.plan.disks, Batch: w.plan.batch,
 	})
+	if w.seed%5 == 3 {
+		n.r.statePart = 200 // followers fetch most states in parts
+	}
 	if n.disk == nil {
 		n.disk = disk{}
 	}

@@ -7,20 +7,8 @@ import (
 	"slices"
 )
 
-// simKeys is how many keys a topic's state can have. There are never so many.
-const simKeys = 8
-
-// subject returns the lines of an event that name its key: none, or one of five keys, which it may remove.
-func subject(count int) []byte {
-	switch key := count % 7; {
-	case key > 4:
-		return nil
-	case count%4 == 0:
-		return fmt.Appendf(nil, "key: %d\nremove: true\n", key)
-	default:
-		return fmt.Appendf(nil, "key: %d\n", key)
-	}
-}
+// simKeys is how many keys a topic's state can have. There are never so many, except with plan.fewKeys.
+const simKeys = 512
 
 // finalState compares the state at every relay with the state that follows from all events of the owner's log.
 func (c *checker) finalState(topic string, own *node) {
@@ -34,7 +22,7 @@ func (c *checker) finalState(topic string, own *node) {
 		}
 		key, rest, keyed := bytes.Cut(e.Body, []byte{'\n'})
 		switch {
-		case !keyed:
+		case !keyed || e.Kind == Gap:
 		case bytes.HasPrefix(rest, []byte("remove")):
 			delete(want, string(key))
 		default:
@@ -44,6 +32,9 @@ func (c *checker) finalState(topic string, own *node) {
 	for _, n := range c.w.nodes {
 		t := n.topicOf(topic)
 		if t == nil || !n.r.complete(t) || t.staged != nil || t.log.visible != l.visible {
+			continue
+		}
+		if c.w.plan.fewKeys && t.log.visibleRing().Partial() {
 			continue
 		}
 		var got []Position

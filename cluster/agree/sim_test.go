@@ -21,23 +21,26 @@ var (
 
 // plan is what a seed decides before the first event.
 type plan struct {
-	nodes   int
-	regions int
-	topics  []string
-	limits  Limits
-	small   bool    // the ring is smaller than the run
-	disks   bool    // what a relay had shown a moment before it was killed is there when it comes back
-	batch   int     // events of one message of publishes at most; 0: many
-	full    int     // so many events fill the ring of each topic before anything else comes: each new one evicts an old one
-	split   bool    // one-way cuts and partitions are among the faults
-	ids     bool    // most events have an id that the origin set
-	feed    bool    // an origin brings events too
-	records int     // every so many of them the feed's cursor is recorded
-	roll    bool    // nothing but a rolling restart, in which nobody may notice anything
-	trials  []trial // one failure at a time, and nothing else
-	think   time.Duration
-	length  time.Duration
-	faults  int
+	nodes    int
+	regions  int
+	topics   []string
+	limits   Limits
+	small    bool    // the ring is smaller than the run
+	disks    bool    // what a relay had shown a moment before it was killed is there when it comes back
+	batch    int     // events of one message of publishes at most; 0: many
+	full     int     // so many events fill the ring of each topic before anything else comes: each new one evicts an old one
+	split    bool    // one-way cuts and partitions are among the faults
+	ids      bool    // most events have an id that the origin set
+	relayIDs bool    // subscribers get positions all the same
+	reuse    bool    // the origin gives some events an id that it has used before
+	fewKeys  bool    // the state cannot hold all keys and tombstones
+	feed     bool    // an origin brings events too
+	records  int     // every so many of them the feed's cursor is recorded
+	roll     bool    // nothing but a rolling restart, in which nobody may notice anything
+	trials   []trial // one failure at a time, and nothing else
+	think    time.Duration
+	length   time.Duration
+	faults   int
 }
 
 // mutation breaks the protocol on purpose.
@@ -77,6 +80,10 @@ func newWorld(seed uint64) *world {
 		w.plan.think = 200 * time.Millisecond
 		w.plan.full = int((w.plan.length + quiet).Seconds() * rate)
 		w.plan.limits.Events = w.plan.full
+	}
+	w.plan.relayIDs, w.plan.reuse = seed%7 < 2, seed%11 < 4
+	if w.plan.fewKeys = w.plan.small && seed%13 < 4; w.plan.fewKeys {
+		w.plan.limits.Keys = 24
 	}
 	calm := w.plan.roll || w.plan.trials != nil
 	roles := []Role{Any, Any, Any, Any, Any, Any}
@@ -269,6 +276,7 @@ func TestSchedules(t *testing.T) {
 			t.Errorf("fault %q never fired", kind)
 		}
 	}
+	reportExcuses(t, n, total)
 	t.Logf("%d schedules: %v", n, total)
 }
 
@@ -299,6 +307,7 @@ func runSeeds(from, n, enough int, m mutation, failed func(seed uint64, f string
 				}
 				for k, v := range w.check.repeats {
 					total["repeat "+k] += v
+					total["schedules "+k]++
 				}
 				if w.origin != nil {
 					total["feed items"] += len(w.origin.items)
@@ -309,7 +318,7 @@ func runSeeds(from, n, enough int, m mutation, failed func(seed uint64, f string
 				if w.ender != nil && w.ender.over > 0 {
 					total["ends"]++
 				}
-				total["passed over"] += w.check.losses
+				total["skipped, with a gap"] += w.check.losses
 				total["links within a region"] += w.check.links[false]
 				total["links between regions"] += w.check.links[true]
 				total["acks"] += w.check.acks

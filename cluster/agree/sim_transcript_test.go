@@ -76,23 +76,25 @@ func (c *checker) finalTopic(topic string) {
 	}
 	c.finalState(topic, own)
 	places := sub(c.places, topic)
-	at := map[string]uint64{}
+	at, hasGap := map[string]uint64{}, false
 	for seq := uint64(1); seq <= l.head(); seq++ {
 		key, known := places[l.position(seq)]
 		if !known {
 			if seq > l.base || l.spans[0].First <= seq && !w.plan.small {
 				c.fail("%v of %s was never shown", l.position(seq), topic)
 			}
+			hasGap = true // it was evicted unseen, so every subscriber got one
 			continue
 		}
 		if other, twice := at[key]; twice && sub(c.timesLost, topic)[key] == 0 && !sub(c.strayRepeats, topic)[key] && !c.mergedTooLate(topic, key, l.position(other)) {
 			c.fail("%s stands twice in %s: %v and %v", key, topic, l.position(other), l.position(seq))
 		}
 		at[key] = seq
+		hasGap = hasGap || c.entries[topic][l.position(seq)].Kind == Gap
 	}
 	for key := range sub(c.first, topic) {
-		if _, here := at[key]; !here && sub(c.timesLost, topic)[key] == 0 && !c.forgotten(topic, key) {
-			c.fail("%s was shown of %s (acknowledged: %v), was not killed with all who held it, and is gone", key, topic, sub(c.acked, topic)[key])
+		if _, here := at[key]; !here && sub(c.timesLost, topic)[key] == 0 && !(hasGap && c.forgotten(topic, key)) {
+			c.fail("%s was shown of %s (acknowledged: %v), was not killed with all who held it, and is gone without a gap", key, topic, sub(c.acked, topic)[key])
 		}
 	}
 	for key := range sub(c.acked, topic) {
@@ -111,6 +113,7 @@ func (c *checker) finalTopic(topic string) {
 			c.transcript(s, l)
 		}
 	}
+	c.finalValues(topic, l)
 }
 
 // tree checks that all followers of a topic get it from the owner, over two others at most.
@@ -183,16 +186,8 @@ func (c *checker) forgotten(topic, key string) bool {
 	})
 }
 
-// transcript compares what a subscriber got since its last gap with the owner's log: everything, once, in order. An event may come twice
-// only if all relays that held it were killed and it was published again, or
-//
-//   - the client came with an origin's id of an event that stood on two branches, or
-//   - it came with any origin's id and had also seen a lost branch, of which such an id says nothing, or
-//   - both sides of a partition committed the event separately, and the client changed sides, or
-//   - the ring of the client's branch had evicted the event before the branch was merged, or
-//   - the client came back to a branch that it had seen merged, at a relay that did not know of the merge, or
-//   - the client was told that the event is lost, and then a relay that had been out of reach brought it, or
-//   - the client had seen three sides of two partitions, and a Place has room for two.
+// transcript compares what a subscriber got since its last gap with the owner's log: everything,
+// in order, and once unless one of the excuses applies.
 func (c *checker) transcript(s *subscriber, l *Log) {
 	if s.state != reading {
 		c.fail("%s of %s is not attached at the end: state %d at %v", s.name, s.topic, s.state, s.node)
@@ -210,27 +205,11 @@ func (c *checker) transcript(s *subscriber, l *Log) {
 		e := s.seen[i]
 		j, twice := seen[eventName(e)]
 		seen[eventName(e)] = i
+		if madeByMerge(e) && e.Kind == Event {
+			c.repeats[restatedValue]++
+		}
 		if twice {
-			switch {
-			case sub(c.timesLost, s.topic)[eventName(e)] > 0 || sub(c.strayRepeats, s.topic)[eventName(e)]:
-				c.repeats["died"]++
-			case s.between(j, i, cameByOriginID):
-				c.repeats["origin id"]++
-			case s.between(j, i, forgotBranch):
-				c.repeats["origin id after crossing"]++
-			case c.mergedTooLate(s.topic, eventName(e), s.seen[j].Position):
-				c.repeats["evicted"]++
-			case s.between(j, i, fromUnknownBranch) && c.committedApart(s.topic, s.seen[j].Position, e.Position):
-				c.repeats["both sides"]++
-			case s.between(j, i, rerouted) && sub(c.evicted, s.topic)[s.seen[j].Position]:
-				c.repeats["evicted"]++
-			case s.between(j, i, toldOfLoss):
-				c.repeats["came back after all"]++
-			case s.revisited(j, i, e.Position):
-				c.repeats["revisited"]++
-			case s.between(j, i, thirdBranch):
-				c.repeats["three sides"]++
-			default:
+			if !(repeat{c, s, j, i}).excused() {
 				c.fail("%s saw %s of %s twice: %v as number %d and %v as %d", s.name, eventName(e), s.topic, s.seen[j].Position, j, e.Position, i)
 			}
 			continue
@@ -239,7 +218,7 @@ func (c *checker) transcript(s *subscriber, l *Log) {
 			first[e.Epoch] = e.Seq
 		}
 		if e.Seq < first[e.Epoch] && c.w.plan.small && s.between(s.gap, i, rerouted) { // the gap left it out, and now it comes among repeats
-			c.repeats["evicted"]++
+			c.repeats[evictedEarly]++
 			continue
 		}
 		if last[e.Epoch] >= e.Seq {
@@ -271,8 +250,20 @@ func (c *checker) transcript(s *subscriber, l *Log) {
 		}) {
 			continue
 		}
-		if c.skippedByID(s, e) {
+		if e.Kind == Gap && slices.ContainsFunc(s.seen, func(o Entry) bool { return slices.Contains(e.Former, o.Position) }) {
+			continue // it stands in for events that the client has seen
+		}
+		told := func(x transition) bool {
+			return slices.ContainsFunc(s.seen[x.at:], func(e Entry) bool { return e.Kind == Gap })
+		}
+		if c.skippedByID(s, e, told) {
 			c.losses++
+			s.skipped = append(s.skipped, e)
+			continue
+		}
+		if c.skippedByID(s, e, func(x transition) bool { return c.reusedAfterCrash(s.topic, x.id, l) }) {
+			c.repeats[undetectable]++
+			s.skipped = append(s.skipped, e)
 			continue
 		}
 		c.fail("%s never saw %s (%v, formerly %v) of %s; it began at %v and stands at %v on %s", s.name, eventName(e), e.Position, e.Former, s.topic, s.start, s.place, s.node.name)
@@ -305,9 +296,9 @@ func (c *checker) ambiguousID(s *subscriber, x transition) bool {
 
 // skippedByID says that a client did not get an event because it came with an origin's id: both sides of a partition had committed the
 // event with that id, and this one stood before it. Nothing says from which side the client came.
-func (c *checker) skippedByID(s *subscriber, e Entry) bool {
+func (c *checker) skippedByID(s *subscriber, e Entry, counts func(transition) bool) bool {
 	return slices.ContainsFunc(s.transitions, func(x transition) bool {
-		if x.kind != cameByOriginID || x.at < s.gap {
+		if x.kind != cameByOriginID || x.at < s.gap || !counts(x) {
 			return false
 		}
 		twofold, highest := false, uint64(0)

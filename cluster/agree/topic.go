@@ -24,13 +24,14 @@ func (r role) String() string {
 
 // topic is all that this relay knows of one topic.
 type topic struct {
-	name         string
-	role         role
-	marked       bool   // is in Relay.dirty
-	filled       bool   // is counted in Relay.filled
-	open, pinned bool   // wanted by subscribers here; by this relay itself
-	opened       bool   // this process was told Opened
-	over         Ending // this process was told Over
+	name            string
+	role            role
+	marked          bool   // is in Relay.dirty
+	filled          bool   // is counted in Relay.filled
+	open, pinned    bool   // wanted by subscribers here; by this relay itself
+	unmergedPartial bool   // see Offer.Partial
+	opened          bool   // this process was told Opened
+	over            Ending // this process was told Over
 
 	rule     *ringbuf.Rule // never nil
 	held     *holding      // nil: it is not accounted for; see memory.go
@@ -71,6 +72,7 @@ type topic struct {
 	offer       offerState          // of unmerged, to the owner
 	outbox      outbox              // publishes accepted here
 	resumes     []*resume           // subscribers that wait to learn where they go on
+	resumed     *resumeRecord       // see resume_audit.go; nil: it is empty
 	feeds       map[string]feedPull // as the owner: see feed.go
 	early       map[uint64]int64    // as the owner: see noteFormerPull; by Entry.Sum, the time of the commit in Unix milliseconds
 	want        *wantState          // see source.go; nil: no pull is wanted here
@@ -158,6 +160,7 @@ func (r *Relay) reconcile(t *topic) {
 	case sealed:
 		r.reopen(t)
 	}
+	r.shareResumes(t)
 	r.offerUnmerged(t)
 	r.settleLoss(t)
 	r.forward(t)
@@ -239,11 +242,7 @@ func (r *Relay) complete(t *topic) bool {
 func (r *Relay) receive(t *topic, c Copy) {
 	l := t.target()
 	if l.head() > c.Common { // a fork; also what was not shown is offered
-		for _, e := range l.after(c.Common, l.head()) {
-			if !slices.ContainsFunc(t.unmerged, func(o Entry) bool { return o.Position == e.Position }) {
-				t.unmerged = append(t.unmerged, e)
-			}
-		}
+		t.keepUnmerged(l, c.Common)
 		lost := l.spans.branches(c.Common)
 		next := l.prefix(c.Common, c.Lineage)
 		for _, b := range lost {
@@ -380,6 +379,7 @@ func (r *Relay) showStaged(t *topic) {
 		t.outbox.last = Position{}
 	}
 	t.log, t.staged, t.unmerged, t.placed, t.offer = l, nil, nil, nil, offerState{}
+	t.unmergedPartial = false
 	r.decide(Replace{
 		Topic: t.name, Log: l.visibleRing(), Base: l.position(l.base), Entries: l.after(l.base, l.visible),
 		Route: l.routeAttached(),
@@ -426,6 +426,9 @@ func (r *Relay) resetPeer(t *topic, name string) {
 	}
 	if t.want != nil && t.want.to == name {
 		t.want.to = ""
+	}
+	if t.resumed != nil && t.resumed.sentTo == name {
+		t.resumed.sentTo = ""
 	}
 	if t.outbox.to == name {
 		t.outbox.resendAll()

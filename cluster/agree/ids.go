@@ -1,0 +1,69 @@
+package agree
+
+import "bytes"
+
+// An origin's id can only serve for resuming while it names one event. Once a topic has seen an id
+// reused, an id that the ring has evicted may come back, and a client that resumes with it would
+// skip everything in between. So from then on the topic's events get positions.
+
+// usesPositions reports whether new events get their position as their id, whatever the origin set.
+func (t *topic) usesPositions() bool { return t.rule.RelayIDs || t.target().reusesIDs() }
+
+func (l *Log) reusesIDs() bool { return l.rare != nil && l.rare.reusedIDs }
+
+func (l *Log) noteReusedIDs() {
+	if l.reusesIDs() {
+		return
+	}
+	if l.rare == nil {
+		l.rare = &rarities{}
+	}
+	l.rare.reusedIDs = true
+	l.note(Note{ReusedIDs: true})
+}
+
+// idNamesAnother reports whether a kept event has the entry's id and other bytes. With the same
+// bytes the entry is a retry or a replay.
+func (l *Log) idNamesAnother(e *Entry) bool {
+	seq, known := l.byID(e.ID)
+	if !known {
+		return false
+	}
+	old, _ := l.entry(seq)
+	return !bytes.Equal(old.Body, e.Body)
+}
+
+// visibleID returns the id under which subscribers get a new entry; empty: its position.
+func (t *topic) visibleID(e *Entry) string {
+	l := t.target()
+	switch {
+	case e.ID == "" || t.usesPositions():
+		return ""
+	case !l.taken(e.ID):
+		return e.ID
+	case l.idNamesAnother(e):
+		l.noteReusedIDs()
+	}
+	return ""
+}
+
+// mayRepeat reports whether a client that resumes with the origin's id of the entry at seq may have
+// seen an event that the route gives it. The id does not say which branches the client has read.
+func (l *Log) mayRepeat(seq uint64, route *Route) bool {
+	for s := route.After + 1; s < seq; s++ {
+		if !omits(route, s) {
+			return true
+		}
+	}
+	later := l.rare.aliases(seq, l.head())
+	if len(later) == 0 {
+		return false
+	}
+	tree, last := l.ancestry(), l.positions(seq)
+	for _, a := range later {
+		if !omits(route, a.Seq) && !tree.anyPrecedes(last, a.Former) {
+			return true
+		}
+	}
+	return false
+}

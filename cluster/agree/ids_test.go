@@ -1,0 +1,106 @@
+package agree
+
+import (
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"freshet/ringbuf"
+)
+
+func TestReusedIDSwitchesToPositions(t *testing.T) {
+	s := newScenario(t, "ab", smallRing)
+	s.pull("a", 1, "1#x 2#y 1#x")
+	s.pull("a", 2, "2#y 3#z")
+	s.want("after replays", s.resume("a", "x"), "2#y 1 3#z")
+	s.pull("a", 2, "4#x 5#w")
+	s.want("after a reuse", s.resume("a", "z"), "4 5")
+
+	s.pull("a", 2, evictAll)
+	s.split("a", "b")
+	s.start("a")
+	for name, what := range map[string]string{"a": "after a restart", "b": "after a failover"} {
+		s.pull(name, 3, "6#y 7#v")
+		s.want(what, s.resume(name, "y"), "GAP . . . . . . 6 7")
+	}
+}
+
+func TestRelayIDsKeepRetriesSafe(t *testing.T) {
+	s := newScenario(t, "ab", ringbuf.Rule{Limits: smallRing.Limits, RelayIDs: true})
+	e := Entry{Key: KeyOf("x"), ID: "x", Body: []byte("1")}
+	first := s.commit("a", e)
+	s.pull("a", 1, "2#y")
+	s.pull("a", 2, "2#y 3#z")
+	s.want("log", s.resume("a", Position{}.String()), "1 2 3")
+	for _, when := range []string{"kept", "evicted"} {
+		if res := s.commit("b", e); res != (Result{Outcome: Duplicate, Position: first.Position}) {
+			t.Errorf("retry of an event that is %s: %+v, first %+v", when, res, first)
+		}
+		s.publish("a", evictAll)
+	}
+	if e.Body = []byte("other"); s.commit("b", e).Outcome != Conflict {
+		t.Errorf("other bytes under the id: %+v", s.answer)
+	}
+}
+
+func TestGapBeforeAPossibleRepeat(t *testing.T) {
+	eitherWay(t, "published once", func(s *scenario, x, y string) {
+		s.publish(x, "0#before")
+		s.split(x, y)
+		s.publish(x, "1#x")
+		s.publish(y, "2#y")
+		s.split("ab")
+		s.publish(x, "3#after")
+		s.want("id of the partition", s.resume(x, "x"), "GAP 2#y 3#after")
+		s.want("id after it", s.resume(x, "after"), "")
+		if got := s.resume(x, "before"); strings.Contains(got, "GAP") {
+			s.t.Errorf("id before it: %q", got)
+		}
+	})
+}
+
+func TestChangingSidesIsNeverSilent(t *testing.T) {
+	for _, c := range []struct {
+		name, left, joined string
+		resumes, gap       bool
+	}{
+		{"skips an event", "both#x", "skipped both#x", true, true},
+		{"skips nothing", "both#x", "both#x later", true, false},
+		{"nobody resumes", "both#x", "skipped both#x", false, false},
+		{"one id for two events", "one#x", "other#x", true, true},
+	} {
+		eitherWay(t, c.name, func(s *scenario, x, y string) {
+			s.publish(x, "first")
+			s.split(x, y)
+			s.publish(x, c.left)
+			s.publish(y, c.joined)
+			if c.resumes {
+				s.resume(y, "x")
+			}
+			saw := s.head(y)
+			s.split("ab")
+			if got := s.resume(x, saw); strings.Contains(got, "GAP") != c.gap {
+				s.t.Errorf("after the merge the client reads %q, want a gap: %v", got, c.gap)
+			}
+		})
+	}
+}
+
+func TestResumeRecordForgetsNothingWithinItsBound(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	var x resumeRecord
+	var added []Position
+	for range 4 * maxResumeRanges {
+		p := pos(1+rng.Uint64N(3), 1+rng.Uint64N(5000))
+		x.add(Range{p.Epoch, p.Seq, p.Seq})
+		added = append(added, p)
+	}
+	for _, p := range added {
+		if !x.has(p) {
+			t.Fatalf("%v is forgotten", p)
+		}
+	}
+	if len(x.ranges) > maxResumeRanges || x.has(pos(4, 1)) {
+		t.Errorf("%d ranges: %v", len(x.ranges), x.ranges)
+	}
+}

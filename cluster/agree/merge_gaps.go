@@ -1,0 +1,100 @@
+package agree
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"freshet/origin/sse"
+	"freshet/ringbuf"
+)
+
+// A merge can reveal that some subscribers have missed events, without saying which subscribers. The
+// owner then appends a freshet.gap to the log, where everybody who may be affected has yet to read.
+
+// valueOnly marks offered entries that are not to be appended. Relays of every version drop an entry
+// of a feed without ids.
+var valueOnly = FeedMark{Name: "state:"}
+
+// hasSubscribers reports whether clients read the log. The cluster's own logs are named KIND:NAME.
+func (t *topic) hasSubscribers() bool { return !strings.Contains(t.name, ":") }
+
+// gapEntry returns a freshet.gap. Those with the same cause have the same key.
+func (t *topic) gapEntry(reason, cause string) Entry {
+	name, _ := json.Marshal(sse.TopicOfLog(t.name)) // a string always marshals
+	key := KeyOf("gap\x00" + cause)
+	key[0] |= relayGiven
+	const data = `{"topic":%s,"last_event_id":"","oldest_id":"","reason":%q}`
+	return Entry{Key: key, Kind: Gap, Body: fmt.Appendf(nil, "event: %s\ndata: "+data+"\n", sse.TypeGap, name, reason)}
+}
+
+// appendGap appends a freshet.gap unless the log has one for the same cause.
+func (r *Relay) appendGap(t *topic, cause string) {
+	e, l := t.gapEntry("unknown", cause), t.target()
+	if _, told := l.findPublication(&e.Key, 0); told == nil && t.hasSubscribers() && !t.ended().Erased() {
+		r.appendMerged(t, e)
+	}
+}
+
+// keepUnmerged sets aside what a log that has lost holds after the fork, to offer it to the owner.
+func (t *topic) keepUnmerged(l *Log, fork uint64) {
+	kept := make(map[Position]bool, len(t.unmerged))
+	for i := range t.unmerged {
+		kept[t.unmerged[i].Position] = true
+	}
+	entries := append(t.evictedSince(l, fork), l.after(fork, l.head())...)
+	t.unmerged = append(t.unmerged, slices.DeleteFunc(entries, func(e Entry) bool { return kept[e.Position] })...)
+	t.unmergedPartial = t.unmergedPartial || l.forgotChangeAfter(fork)
+}
+
+// evictedSince returns what stands in for the evicted events of a lost branch: the values and
+// removals that the state has kept, and a gap. The gap takes the position of the last evicted event,
+// so the branch's own subscribers skip it, as does an owner that got the events from another relay.
+func (t *topic) evictedSince(l *Log, fork uint64) (entries []Entry) {
+	if fork >= l.base || !t.hasSubscribers() || l.ended.Erased() {
+		return nil
+	}
+	if l.ring != nil {
+		for _, event := range l.ring.Checkpoint(ringbuf.CursorAfter(l.base)).Events {
+			if e := l.stateEntry(event); e.Seq > fork {
+				e.Feed = valueOnly
+				entries = append(entries, e)
+			}
+		}
+	}
+	gap := t.gapEntry("evicted", l.position(l.base).String())
+	if gap.Position = l.position(l.base); l.onlyFeedsEvictedSince(fork) {
+		gap.Feed = valueOnly
+	}
+	return append(entries, gap)
+}
+
+// onlyFeedsEvictedSince reports whether all evicted events after seq are known to be from feeds,
+// which the other side of a partition has probably pulled too.
+func (l *Log) onlyFeedsEvictedSince(seq uint64) bool {
+	for number := l.runs.find(seq + 1); seq < l.base; number++ {
+		x := l.runs.byNumber(number)
+		if x == nil || x.At.Seq > seq+1 || l.rare == nil || l.rare.feeds[x.Key].Name == "" {
+			return false
+		}
+		seq = x.last()
+	}
+	return true
+}
+
+// pulledToo reports whether this side has pulled the evicted part of a lost branch itself, judging
+// by the events that follow it. A feed without ids is assumed to be pulled on both sides.
+func (l *Log) pulledToo(following []Entry) bool {
+	if len(following) == 0 || following[0].Feed.Name == "" {
+		return false
+	}
+	_, known := l.findEvent(following[0])
+	return known || !following[0].Feed.Named
+}
+
+// findValue is find for an event that is not a gap, whose position a gap may have taken.
+func (l *Log) findValue(p Position) (seq uint64, here bool) {
+	seq, here = l.find(p)
+	return seq, here && l.rare.oddEntry(seq).kind != Gap
+}

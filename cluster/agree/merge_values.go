@@ -1,0 +1,241 @@
+package agree
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"freshet/ringbuf"
+)
+
+// A subscriber takes each event as its key's new value, so a merge must leave the winning value
+// last for everybody. Those of the surviving log read the late events last. Those of the lost branch
+// skip them, and read the surviving log's events last. So if both branches changed a key, the owner
+// restates the winner: it appends it once more, in the same commit as the late events.
+//
+//	surviving   0:0 ── 2:0 ── 1:0 (late) ── 2:0 (restated)
+//	lost            └─ 1:0
+
+// A version is a value or a removal of a key.
+type version struct {
+	Original
+	body      []byte
+	positions []Position // wherever it is known to have stood
+}
+
+// A contest decides the value of one key that an offer changes.
+type contest struct {
+	winner  *version // nil: the key has no event yet
+	last    *version // the key's last event in the log
+	lastSeq uint64
+	aliased bool // the lost branch has that event too, so its subscribers skip it
+	restate bool
+}
+
+// valueMerge decides the keys of one offer.
+type valueMerge struct {
+	log      *Log
+	tree     *ancestry
+	tail     map[string]uint64 // each key's newest uncommitted event before the offer
+	byKey    map[string]*contest
+	contests []*contest // in the order of the offer
+
+	snapshot  bool // the state is a snapshot and all that follows, so keys decide nothing
+	uncertain bool // the state may be wrong
+}
+
+func newValueMerge(l *Log) *valueMerge {
+	m := &valueMerge{log: l, tree: l.ancestry(), snapshot: l.ring != nil && l.ring.HasSnapshot()}
+	for i := range l.tail {
+		e := &l.tail[i]
+		m.snapshot = m.snapshot || ringbuf.IsSnapshot(e.Body)
+		if key, _ := ringbuf.KeyOf(e.Body); len(key) > 0 {
+			put(&m.tail, string(key), e.Seq)
+		}
+	}
+	return m
+}
+
+// version returns the version that an entry of any branch holds.
+func (m *valueMerge) version(e *Entry) *version {
+	v := &version{Original: e.original(), body: e.Body}
+	v.positions = append([]Position{e.Position, v.At}, e.Former...)
+	for _, p := range v.positions[:2] {
+		if seq, here := m.log.findValue(p); here {
+			v.positions = append(v.positions, m.log.positions(seq)...)
+		}
+	}
+	return v
+}
+
+// newest returns a key's last event before the offer.
+func (m *valueMerge) newest(key string) (Entry, bool) {
+	l := m.log
+	if seq, ok := m.tail[key]; ok {
+		return l.entry(seq)
+	}
+	if l.ring == nil {
+		return Entry{}, false
+	}
+	e, ok := l.ring.Newest(key)
+	return l.stateEntry(e), ok
+}
+
+// enter lets an offered entry compete for its key. It returns nil if the entry has none.
+func (m *valueMerge) enter(e *Entry) (*contest, *version) {
+	m.snapshot = m.snapshot || ringbuf.IsSnapshot(e.Body)
+	key, _ := ringbuf.KeyOf(e.Body)
+	if len(key) == 0 || m.snapshot {
+		return nil, nil
+	}
+	v, c := m.version(e), m.byKey[string(key)]
+	if c == nil {
+		c = &contest{}
+		put(&m.byKey, string(key), c)
+		m.contests = append(m.contests, c)
+		if last, ok := m.newest(string(key)); ok {
+			c.last, c.lastSeq = m.version(&last), last.Seq
+			c.winner = c.last
+		} else if m.log.forgotChangeAfter(m.tree.fork(v.At)) {
+			m.uncertain = true
+		}
+	}
+	if c.winner == nil || m.supersedes(v, c.winner) {
+		c.winner = v
+	}
+	return c, v
+}
+
+// supersedes reports whether v is later than old: by the order of a branch that has both, whatever
+// the clocks say, and otherwise by commit time.
+func (m *valueMerge) supersedes(v, old *version) bool {
+	after, before := m.tree.anyPrecedes(old.positions, v.At), m.tree.anyPrecedes(v.positions, old.At)
+	if after != before {
+		return after
+	}
+	return cmp.Or(cmp.Compare(v.Commit, old.Commit), cmp.Compare(v.At.Seq, old.At.Seq), cmp.Compare(v.At.Epoch, old.At.Epoch)) > 0
+}
+
+// late takes an offered event that is about to be appended.
+func (m *valueMerge) late(e *Entry) {
+	l := m.log
+	follows := func(seq uint64) bool { return seq == 0 || m.tree.anyPrecedes(l.positions(seq), e.Position) }
+	if c, v := m.enter(e); c != nil {
+		c.restate = c.restate || !follows(c.lastSeq)
+		c.last, c.lastSeq = v, l.head()+1
+	} else if m.snapshot && !follows(l.head()) {
+		m.uncertain = true
+	}
+}
+
+// known takes an offered event that the log has, or had, at seq.
+func (m *valueMerge) known(e Entry, seq uint64) {
+	e.Former = append(m.log.positions(seq), e.Former...)
+	switch c, v := m.enter(&e); {
+	case c == nil:
+	case seq == c.lastSeq:
+		c.aliased = true
+		c.last.positions = append(c.last.positions, v.positions...)
+	case m.tree.anyPrecedes(m.log.positions(c.lastSeq), e.Position): // the lost branch has another order
+		c.restate = true
+	}
+}
+
+// dropped takes an offered entry that counts only as a value, and is not appended.
+func (m *valueMerge) dropped(e *Entry) {
+	c, _ := m.enter(e)
+	if m.uncertain = m.uncertain || m.snapshot; c != nil && c.last != nil && !bytes.Equal(c.last.body, e.Body) {
+		c.restate = c.restate || len(m.log.rare.former(c.lastSeq)) > 0
+	}
+}
+
+// restatements returns the winners that some subscriber would not end on.
+func (m *valueMerge) restatements() (winners []*version) {
+	if m.snapshot {
+		return nil
+	}
+	m.findUnshared()
+	for _, c := range m.contests {
+		switch {
+		case c.restate, c.last == nil, !bytes.Equal(c.winner.body, c.last.body):
+		case c.winner != c.last && c.lastSeq <= m.tree.fork(c.winner.At): // it changed, and changed back
+		default:
+			continue
+		}
+		winners = append(winners, c.winner)
+	}
+	return winners
+}
+
+// findUnshared looks at the keys of which both branches have an event. A subscriber that skips the
+// last one must also skip the key's other events since the fork, or it would end on one of those.
+func (m *valueMerge) findUnshared() {
+	l, from := m.log, m.log.head()
+	for _, c := range m.contests {
+		if !c.aliased {
+			continue
+		}
+		for _, p := range c.last.positions {
+			fork := m.tree.fork(p)
+			from, c.restate = min(from, fork), c.restate || fork < l.base && !l.has(p)
+		}
+	}
+	l.eachBody(from, func(seq uint64, body []byte) {
+		key, _ := ringbuf.KeyOf(body)
+		if c := m.byKey[string(key)]; c != nil && c.aliased && !c.restate && seq < c.lastSeq {
+			earlier := l.positions(seq)
+			c.restate = slices.ContainsFunc(l.rare.former(c.lastSeq), func(p Position) bool {
+				return !m.tree.anyPrecedes(earlier, p)
+			})
+		}
+	})
+}
+
+// eachBody calls yield for the kept entries after a sequence.
+func (l *Log) eachBody(after uint64, yield func(seq uint64, body []byte)) {
+	for c := ringbuf.CursorAfter(max(after, l.base)); c.Seq() < l.visible; {
+		e, _, _ := l.ring.Step(&c)
+		yield(e.At.Seq, e.Body)
+	}
+	for i := range l.tail {
+		if e := &l.tail[i]; e.Seq > after {
+			yield(e.Seq, e.Body)
+		}
+	}
+}
+
+// forgotChangeAfter reports whether a key may have changed after seq without a trace in the ring or
+// the state, because its value or tombstone exceeded a limit.
+func (l *Log) forgotChangeAfter(seq uint64) bool {
+	if l.ring == nil || seq >= l.base || !l.ring.HasKeys() {
+		return false
+	}
+	at := ringbuf.CursorAfter(seq)
+	_, _, lost := l.ring.Changes(&at, ringbuf.StateQuery{Since: at, UpTo: ringbuf.CursorAfter(seq + 1)})
+	return lost
+}
+
+// appendMerged appends an entry that results from a merge. Such an entry is never withdrawn and
+// published anew, which would make it the latest value.
+func (r *Relay) appendMerged(t *topic, e Entry) {
+	l := t.target()
+	e.Position = Position{Epoch: t.own.epoch, Seq: l.head() + 1}
+	e.Commit, e.Merged = r.clock.UnixMilli(), true
+	l.append(&e)
+	t.mark(r)
+}
+
+// restateRepeated is called when a feed's event is dropped because a merge has brought it already.
+// If the same pull has changed the key since the sequence began, it did so with an older event.
+func (r *Relay) restateRepeated(t *topic, e *Entry, began uint64) {
+	l := t.target()
+	key, _ := ringbuf.KeyOf(e.Body)
+	if len(key) == 0 {
+		return
+	}
+	m := newValueMerge(l)
+	last, ok := m.newest(string(key))
+	if at := last.original().At; ok && !m.snapshot && at.Seq > began && l.has(at) && !bytes.Equal(last.Body, e.Body) {
+		r.appendMerged(t, Entry{Key: r.newKey(), Body: e.Body})
+	}
+}
