@@ -573,3 +573,28 @@ func TestBusyRingKeepsItsCoder(t *testing.T) {
 		t.Errorf("the busy ring's coder learnt its text anew for %d of %d events", relearnt, n)
 	}
 }
+
+// A ring's window changes while a reader follows it. Only the larger one reaches the previous event.
+func TestWindowOfOneRing(t *testing.T) {
+	d, r := newDeflater(t, Compression{}), New(Limits{}, Position{Epoch: 1})
+	reader := join(r, d, r.Latest(), nil)
+	body := []byte("data: ")
+	for i := range uint32(1000) {
+		body = fmt.Appendf(body, "%08x", i*i*2654435761)
+	}
+	for _, window := range []int{0, 32 << 10, 0} {
+		r.SetWindow(window)
+		before := d.Stats().Bytes
+		for range 10 {
+			r.Append(Entry{Body: append(body, '\n')})
+			for reader.read(t, r, int(r.deflated.Load().reach.Load()), 1<<20) {
+			}
+		}
+		if each := (d.Stats().Bytes - before) / 10; (each < 500) != (window > 0) {
+			t.Errorf("window %d: %d bytes for each event", window, each)
+		}
+	}
+	late := join(r, d, r.Last(15), nil) // among events that refer further back than the window does now
+	for late.read(t, r, MostWindow, 1<<20) {
+	}
+}

@@ -44,7 +44,7 @@ func (t *topic) fanout(e push.Engine, p *pace) push.Fanout {
 			return f.Fanout
 		}
 	}
-	f := e.NewFanout(t.set.config.Coalesce)
+	f := e.NewFanout(t.rule().Coalesce)
 	a.fanouts = append(a.fanouts, engineFanout{e, p, f})
 	return f
 }

@@ -71,7 +71,7 @@ func (t *topic) beginAt(place func(*ringbuf.Ring) ringbuf.Cursor) beginning {
 // oldest returns the place before the oldest event that is not too old. Those before it may still be there, but are about
 // to be evicted.
 func (t *topic) oldest(ring *ringbuf.Ring) ringbuf.Cursor {
-	return ring.Since(time.Now().Add(-t.set.config.Age))
+	return t.firstFresh(ring, time.Now())
 }
 
 // beginUnknown begins with a gap and the oldest event.

@@ -89,11 +89,11 @@ func newMetrics(s *Set) *metrics {
 		Help:    "From an event's commit, by its owner's clock, until it is handed to a subscriber's connection; one delivery a second of each loop, replays left out.",
 		Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 	})
-	counter("freshet_relay_history_trims_total", "Times a topic lost events because limits.memory was reached.", m.trims.Load)
+	counter("freshet_relay_history_trims_total", "Times a topic lost events because limits.memory was reached.", s.Trims)
 	counter("freshet_relay_deliveries_total", "Events handed to subscribers' connections.", func() uint64 { n, _ := s.Delivered(); return n })
 	counter("freshet_relay_delivered_bytes_total", "Bytes of streams handed to subscribers' connections.", func() uint64 { _, n := s.Delivered(); return n })
 	gauge("freshet_relay_topics", "Topics known.", func() int64 { return int64(s.Len()) })
-	gauge("freshet_relay_memory_bytes", "Memory of the topics' events, bounded by limits.memory.", s.memory.Load)
+	gauge("freshet_relay_memory_bytes", "Memory of the topics' events, bounded by limits.memory.", func() int64 { return int64(s.usage().Bytes) })
 	gauge("freshet_relay_archive_bytes", "Memory of the events that were read again, bounded by an eighth of limits.memory.", s.archives.size)
 	gauge("freshet_relay_held_bytes", "Memory of unsent parts of events, copied because the connection was full.", s.copies.taken.Load)
 
@@ -134,4 +134,4 @@ func (s *Set) Delays() (timed uint64, seconds float64) {
 }
 
 // Trims returns how often a topic lost events because Config.Memory was reached.
-func (s *Set) Trims() uint64 { return s.metrics.trims.Load() }
+func (s *Set) Trims() uint64 { return s.usage().Evictions }
