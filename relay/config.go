@@ -113,6 +113,7 @@ type Limits struct {
 	Topics               int     // known at once, including idle ones; 0 = 100,000
 	EventBytes           int     // of one event's fields together; 0 = 256 KiB
 	HeaderBytes          int     // of one request's header; 0 = 16 KiB
+	WebSocketMessages    int     // that one WebSocket client may send per second; 0 = 100
 	Publishes            int     // publish requests at once, including streams and readers of freshet/audience; 0 = 1,024
 	PublishKeys          int     // publish keys remembered; 0 = 1,000,000
 	Logins               int     // bytes for the logins of clients; 0 = 256 MiB
@@ -133,6 +134,7 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.Limits.Topics, 100_000)
 	def(&c.Limits.EventBytes, sse.DefaultMaxEvent)
 	def(&c.Limits.HeaderBytes, push.Defaults.HeaderBytes)
+	def(&c.Limits.WebSocketMessages, 100)
 	def(&c.Limits.Publishes, 1024)
 	def(&c.Limits.PublishKeys, 1_000_000)
 	def(&c.Limits.Logins, access.DefaultMemory)
@@ -184,6 +186,7 @@ func (c *Config) validate() error {
 		{"limits.topics", int64(c.Limits.Topics)},
 		{"limits.event_bytes", int64(c.Limits.EventBytes)},
 		{"limits.header_bytes", int64(c.Limits.HeaderBytes)},
+		{"limits.websocket_messages", int64(c.Limits.WebSocketMessages)},
 		{"limits.publishes", int64(c.Limits.Publishes)},
 		{"limits.publish_keys", int64(c.Limits.PublishKeys)},
 		{"limits.logins", int64(c.Limits.Logins)},

@@ -3,6 +3,8 @@ package relay
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"freshet/relay/internal/websocket"
 )
 
 // Values of labels. They have their own types, so that a topic or a client cannot become a label by mistake.
@@ -111,6 +113,8 @@ func (m *metrics) setLimits(l Limits) {
 		limitLogins:      l.Logins,
 		limitQuestions:   l.Questions,
 		limitMemory:      l.Memory,
+
+		websocket.LimitRate: l.WebSocketMessages,
 	} {
 		m.limits.WithLabelValues(string(name)).Set(float64(value))
 	}

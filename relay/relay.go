@@ -10,6 +10,7 @@ import (
 	"freshet/relay/access"
 	"freshet/relay/audience"
 	"freshet/relay/clients"
+	"freshet/relay/internal/websocket"
 	"freshet/relay/push"
 	"freshet/relay/topic"
 )
@@ -28,6 +29,7 @@ type Relay struct {
 	engines     []push.Engine
 	blocking    *push.Blocking // one of the engines, for callers of Handler
 	admin       *http.Server
+	sockets     *websocket.Config
 
 	publications push.Wakers // streams that are being published; woken when a token is revoked
 
@@ -102,6 +104,7 @@ func New(config Config) (*Relay, error) {
 	r.admin = r.newAdminServer()
 	r.audience = r.newAudience()
 	r.metrics = newMetrics(r)
+	r.sockets = r.newSocketConfig()
 	if rules := config.Topics.Rules; rules != nil {
 		r.topics.Retain(rules, config.Limits.Memory)
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"freshet/relay/internal/duplex"
 	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
@@ -143,7 +144,17 @@ func (q *requestRecord) stream(b push.Body) push.Body {
 		return b
 	}
 	q.later.Store(true)
+	if input, ok := b.(duplex.Body); ok {
+		q.status = http.StatusSwitchingProtocols
+		return &recordedDuplex{recordedBody{b, q}, input}
+	}
 	return &recordedBody{b, q}
+}
+
+// A recordedDuplex is a recordedBody that passes input through.
+type recordedDuplex struct {
+	recordedBody
+	duplex.Body
 }
 
 // A recordedBody is the body of a stream that is logged when it has ended.

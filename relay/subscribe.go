@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"net/http"
 
 	"freshet/relay/clients"
@@ -14,8 +15,8 @@ import (
 func (r *Relay) subscribe(e push.Engine, w http.ResponseWriter, req *http.Request) {
 	a := &arrival{relay: r, engine: e, w: w, request: req}
 	query, problem := requestQuery(req)
-	if problem == nil {
-		a.wanted, a.format, problem = r.parseSubscription(req, query)
+	if problem = cmp.Or(a.checkUpgrade(), problem); problem == nil {
+		a.wanted, a.format, problem = r.parseSubscription(a.request, query)
 	}
 	if problem != nil {
 		a.refuse(rejected(problem))
@@ -30,7 +31,7 @@ func (r *Relay) subscribe(e push.Engine, w http.ResponseWriter, req *http.Reques
 			a.refuse(refusal)
 		}
 	default:
-		a.arrive(r.access.Credentials(req, query))
+		a.arrive(r.access.Credentials(a.request, query))
 	}
 }
 
@@ -57,9 +58,14 @@ func (a *arrival) beginStream() *refusal {
 			parts[i].Login = held
 		}
 	}
-	stream := sub.SSE(a.holder, a.format.SSEOptions)
+	var stream push.Body
+	if u := a.upgrade; u != nil {
+		stream = u.accept(a.w.Header(), sub.Stream(a.holder, u.session.Encoder()))
+	} else {
+		stream = sub.SSE(a.holder, a.format.SSEOptions)
+		a.format.streamHeaders(a.w.Header())
+	}
 	a.subscription, a.counted = nil, 0 // the stream gives them back
-	a.format.streamHeaders(a.w.Header())
 	if sub.IsPartial() && parts[0].From.Quiet {
 		markPartial(a.w.Header())
 	}

@@ -29,6 +29,7 @@ type arrival struct {
 	request *http.Request
 	wanted  topic.Request
 	format  format
+	upgrade *upgrade // nil = no WebSocket
 
 	verdicts []atomic.Pointer[access.Verdict] // for each topic; nil = not decided yet
 

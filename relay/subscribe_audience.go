@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"freshet/relay/access"
 	"freshet/relay/audience"
 	"freshet/relay/clients"
+	"freshet/relay/push"
 	"freshet/relay/topic"
 	"freshet/ringbuf"
 )
@@ -90,13 +90,23 @@ func (r *Relay) watch(a *arrival, query url.Values) *refusal {
 	defer r.admission.published()
 	s := &watcher{relay: r, holder: a.holder, verdict: v, quiet: part.From.Quiet, id: ringbuf.Position{Epoch: uint64(time.Now().UnixNano())}}
 	s.reader = r.audience.Read(func(work func(context.Context)) { r.background.Go(func() { work(r.untilStop) }) })
-	if !a.format.Bare {
-		s.text = topic.AppendOpening(nil, r.retry(), s.id.String(), s.quiet)
+	var body push.Body = s
+	if u := a.upgrade; u != nil {
+		s.encoder, body = u.session.Encoder(), u.accept(a.w.Header(), s)
+	} else {
+		s.encoder = a.format.Encoder()
+		a.format.streamHeaders(a.w.Header())
 	}
+	open := topic.Item{Kind: topic.ItemOpen, Retry: r.retry()}
+	if !s.quiet {
+		open.Type = sse.TypeOpen
+	}
+	s.encode(open)
 	defer context.AfterFunc(r.untilDrain, r.audienceFanout.Wake)()
-	a.format.streamHeaders(a.w.Header())
 	r.metrics.joined(joinedLive)
-	_ = r.blocking.Take(a.w, a.request, s, r.audienceFanout) // it never returns an error
+	if err := r.blocking.Take(a.w, a.request, body, r.audienceFanout); err != nil {
+		body.Close(err)
+	}
 	return nil
 }
 
@@ -104,6 +114,7 @@ func (r *Relay) watch(a *arrival, query url.Values) *refusal {
 type watcher struct {
 	relay   *Relay
 	holder  *clients.Holder
+	encoder topic.Encoder
 	reader  *audience.Reader
 	verdict access.Verdict // with Config.Dev it is not Allowed, and the client sees all topics
 	quiet   bool           // the client gets no control events
@@ -132,15 +143,19 @@ func (s *watcher) fill(now time.Time) {
 	if g := s.verdict.Grant; g != nil {
 		ends, _ = g.Ends(now)
 	}
-	if s.relay.draining() || !now.Before(ends) {
-		s.end()
+	if s.relay.draining() {
+		s.end(topic.EndingDrain)
+		return
+	}
+	if !now.Before(ends) {
+		s.end(topic.EndingLogin)
 		return
 	}
 	if left := ends.Sub(now); left > topic.AuthNotice {
 		s.noticed = false
 	} else if !s.noticed && !s.quiet {
 		s.noticed = true
-		s.text = topic.AppendExpires(s.text, left, s.id.String())
+		s.encode(topic.ExpiryNotice(left))
 	}
 	const most = 32 << 10 // bytes at once
 	if !s.reader.Next(func(name string, subscribers int) bool {
@@ -149,7 +164,7 @@ func (s *watcher) fill(now time.Time) {
 		}
 		return len(s.text) < most
 	}) {
-		s.end() // the client comes back, and gets the list again
+		s.end(topic.EndingRebalance) // the client comes back, and gets the list again
 	}
 }
 
@@ -157,11 +172,13 @@ func (s *watcher) fill(now time.Time) {
 func (s *watcher) append(name string, subscribers int) {
 	s.id.Seq++
 	data, _ := json.Marshal(audienceEvent{name, subscribers}) // a string and a number cannot fail
-	text, err := sse.Event{ID: s.id.String(), Data: data}.Append(s.text)
-	if err != nil {
-		panic(fmt.Sprint("relay: ", err)) // cannot happen: the name is valid
-	}
-	s.text = text
+	body, _ := sse.Event{Data: data}.AppendBody(nil)          // nor can data alone
+	s.encode(topic.Item{Kind: topic.ItemEvent, Topic: audienceTopic, Event: ringbuf.Event{Body: body}})
+}
+
+func (s *watcher) encode(it topic.Item) {
+	it.ID = []byte(s.id.String())
+	s.text = s.encoder.Append(s.text, &it)
 }
 
 // audienceEvent is the data of an event of audienceTopic.
@@ -170,12 +187,14 @@ type audienceEvent struct {
 	Subscribers int    `json:"subscribers"`
 }
 
-func (s *watcher) end() {
+func (s *watcher) end(why topic.Ending) {
 	s.over = true
-	s.text = sse.AppendRetry(s.text, s.relay.retry())
+	s.encode(topic.Item{Kind: topic.ItemClose, Ending: why, Retry: s.relay.retry()})
 }
 
-func (s *watcher) Heartbeat(int) []byte { return []byte(":\n") }
+func (s *watcher) Heartbeat(int) []byte { return s.encoder.Heartbeat() }
+
+func (s *watcher) InItem() bool { return len(s.text) > 0 }
 
 func (s *watcher) Close(error) {
 	s.reader.Close()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"freshet/relay/internal/websocket"
 	"freshet/relay/topic"
 	"freshet/ringbuf"
 )
@@ -38,7 +39,7 @@ func (r *Relay) parseSubscription(req *http.Request, query url.Values) (wanted t
 	if wanted.Keys != nil {
 		wanted.Added, problems[3] = parseKeys(query, "added")
 	}
-	if query.Get("format") == "json" {
+	if query.Get("format") == "json" && !websocket.Requested(req) {
 		if f.page, problems[4] = parsePage(req.Header, query); wanted.Added != nil {
 			problems[4] = badField("added", "added is for streams; with format=json, request from=state for those keys")
 		}

@@ -44,26 +44,35 @@ func (a *arrival) refuse(f *refusal) {
 	switch f.kind {
 	case refusalFinal:
 		r.metrics.joined(joinedRefused)
-		f.problem.write(w)
+		if !a.refuseBrowser(f.problem) {
+			f.problem.write(w)
+		}
 	case refusalRetry:
 		r.metrics.joined(joinedOverload)
 		if f.problem.after = r.retryTurnedAway(); a.format.eventSource {
 			shortStream(sse.AppendRetry(nil, f.problem.after))
-		} else {
+		} else if !a.refuseBrowser(f.problem) {
 			f.problem.write(w)
 		}
 	case refusalExpired:
 		r.metrics.joined(joinedExpired)
-		retry := (10*time.Second + rand.N(20*time.Second)).Truncate(time.Millisecond)
-		shortStream(topic.AppendExpired(sse.AppendRetry(nil, retry), a.format.lastID))
+		shortStream(topic.AppendExpired(sse.AppendRetry(nil, retryForLogin()), a.format.lastID))
 	case refusalEnded:
 		r.metrics.joined(joinedEnded)
+		if a.refuseBrowser(&Problem{Status: http.StatusNoContent}) {
+			return
+		}
 		w.Header().Set("Cache-Control", "no-store")
 		w.WriteHeader(http.StatusNoContent)
 	case refusalHead:
 		a.format.streamHeaders(w.Header())
 		w.WriteHeader(http.StatusOK)
 	}
+}
+
+// retryForLogin returns a delay in which a page can renew its login.
+func retryForLogin() time.Duration {
+	return (10*time.Second + rand.N(20*time.Second)).Truncate(time.Millisecond)
 }
 
 // rejectTopic returns a final refusal that names the topic, if the request has several.

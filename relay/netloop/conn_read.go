@@ -42,6 +42,9 @@ func (c *conn) read() {
 		if c.phase == closed {
 			return
 		}
+		if body := c.duplexBody(); body != nil && body.Paused() {
+			return
+		}
 		if l.begun >= turnRequests {
 			break
 		}
@@ -83,6 +86,10 @@ func isTemporary(err error) bool {
 func (c *conn) receive(p []byte) {
 	if c.phase == closing {
 		return // it waits for FIN only
+	}
+	if body := c.duplexBody(); body != nil {
+		c.receiveDuplex(body, p)
+		return
 	}
 	if c.http2 == nil {
 		// A subscriber over HTTP/1.1 has nothing more to say. A little is ignored.

@@ -31,5 +31,6 @@
 // It promises that no call in a loop blocks; that a client which does not read costs at most the bytes of one turn, and is closed after
 // Options.Stall; that everything has a limit, see [Engine]; and that nothing is allocated between Body.Next and the socket.
 //
-// It knows no topics and no events. It has no server push, no response trailers, and no upgrades of HTTP/1.1.
+// It knows no topics and no events. It has no server push and no response trailers. It upgrades an
+// HTTP/1.1 connection if the Body is a duplex.Body, which then gets the input, too.
 package netloop

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"freshet/relay/h2"
+	"freshet/relay/internal/duplex"
 	"freshet/relay/push"
 )
 
@@ -49,7 +50,7 @@ func (w *response) takeOver(body push.Body, fanouts []push.Fanout) error {
 // takeHTTP1 is Take for HTTP/1.1. It moves the connection from net/http to a loop.
 func (c *conn) takeHTTP1(w http.ResponseWriter, r *http.Request, body push.Body, fanouts []push.Fanout) error {
 	header := w.Header().Clone()
-	nc, _, err := http.NewResponseController(w).Hijack()
+	nc, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return fmt.Errorf("take stream: %w", err)
 	}
@@ -60,18 +61,23 @@ func (c *conn) takeHTTP1(w http.ResponseWriter, r *http.Request, body push.Body,
 	_ = nc.SetDeadline(time.Time{})
 	s := &stream{conn: c}
 	t := &takenHTTP1{stream: s, takeover: takeover{body: body, fanouts: fanouts}}
-	// The connection cannot be used for another request.
-	header.Set("Connection", "close")
 	header.Del("Content-Length")
 	if header.Get("Date") == "" {
 		header.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	}
-	if r.ProtoAtLeast(1, 1) {
-		header.Set("Transfer-Encoding", "chunked")
-		s.flags |= chunked
-	}
 	var head bytes.Buffer
-	head.WriteString("HTTP/1.1 200 OK\r\n")
+	if upgraded, ok := body.(duplex.Body); ok {
+		head.WriteString("HTTP/1.1 101 Switching Protocols\r\n")
+		t.early, _ = buffered.Peek(buffered.Reader.Buffered())
+		upgraded.Attach((*resumed)(c))
+	} else {
+		head.WriteString("HTTP/1.1 200 OK\r\n")
+		header.Set("Connection", "close") // it cannot be used for another request
+		if r.ProtoAtLeast(1, 1) {
+			header.Set("Transfer-Encoding", "chunked")
+			s.flags |= chunked
+		}
+	}
 	_ = header.Write(&head)
 	head.WriteString("\r\n")
 	t.head = bytes.Clone(head.Bytes())
@@ -88,6 +94,7 @@ func (c *conn) takeHTTP1(w http.ResponseWriter, r *http.Request, body push.Body,
 // takenHTTP1 is the task that gives a connection and its only stream to a loop.
 type takenHTTP1 struct {
 	stream *stream
+	early  []byte // input of an upgraded connection that net/http has read already
 	takeover
 }
 
@@ -103,6 +110,9 @@ func (t *takenHTTP1) run(l *loop) {
 	c.only = s
 	c.streams = 1
 	c.join(s, t.body, t.head, t.fanouts)
+	if len(t.early) > 0 {
+		c.receive(t.early)
+	}
 	c.queueRead()
 	if l.draining {
 		c.goAway()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"freshet/relay/internal/duplex"
 	"freshet/relay/internal/fanout"
 )
 
@@ -33,21 +34,33 @@ const chunk = 32 << 10
 
 // Take writes the stream.
 func (b *Blocking) Take(w http.ResponseWriter, r *http.Request, body Body, fanouts ...Fanout) error {
-	control := http.NewResponseController(w)
 	awake := &filteredSignal{Signal: make(Signal, 1)}
 	awake.filter.Store(fanout.FilterOf(body))
 	for _, f := range fanouts {
 		defer f.(*Wakers).Add(awake)()
 	}
-	w.WriteHeader(http.StatusOK)
+	var out transport = responseTransport{w, http.NewResponseController(w)}
+	var upgraded *upgradedConn
+	gone := r.Context().Done()
+	if d, ok := body.(duplex.Body); ok {
+		var err error
+		if upgraded, err = upgrade(w, d); err != nil {
+			return err
+		}
+		defer upgraded.close()
+		d.Attach(awake)
+		out, gone = upgraded, nil // the end of the input tells
+	} else {
+		w.WriteHeader(http.StatusOK)
+	}
 	body.Start(0)
 
 	silence := time.NewTimer(b.heartbeat)
 	defer silence.Stop()
 	write := func(p []byte) error {
 		silence.Reset(b.heartbeat)
-		_ = control.SetWriteDeadline(time.Now().Add(b.stall))
-		_, err := w.Write(p)
+		_ = out.SetWriteDeadline(time.Now().Add(b.stall))
+		_, err := out.Write(p)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return ErrStalled
 		}
@@ -59,16 +72,27 @@ func (b *Blocking) Take(w http.ResponseWriter, r *http.Request, body Body, fanou
 		switch {
 		case len(p) > 0:
 			err = write(p)
+			var input []byte
+			select {
+			case input = <-upgraded.readable(): // a client that is always behind must be heard, too
+			default:
+			}
+			upgraded.receive(input, awake)
 		case end:
 		default:
-			if err = control.Flush(); err != nil {
+			if err = out.Flush(); err != nil {
 				break
 			}
 			select {
 			case <-awake.Signal:
+				upgraded.receive(nil, awake)
+			case input, open := <-upgraded.readable():
+				if upgraded.receive(input, awake); !open {
+					err = ErrGone
+				}
 			case <-silence.C:
 				err = write(body.Heartbeat(chunk))
-			case <-r.Context().Done():
+			case <-gone:
 				err = ErrGone
 			case <-b.stopped:
 				err = ErrShutdown

@@ -168,6 +168,7 @@ func (l *loader) checkAmounts() {
 	within(l, "limits.topics", c.Limits.Topics, 1, mostCount)
 	within(l, "limits.event_bytes", c.Limits.EventBytes, 64, 64<<20)
 	within(l, "limits.header_bytes", c.Limits.HeaderBytes, 1<<10, 1<<20)
+	within(l, "limits.websocket_messages", c.Limits.WebSocketMessages, 1, 1_000_000)
 	within(l, "limits.publishes", c.Limits.Publishes, 1, mostCount)
 	within(l, "limits.publish_keys", c.Limits.PublishKeys, 1, mostCount)
 	within(l, "limits.logins", c.Limits.Logins, 1<<20, mostMemory)

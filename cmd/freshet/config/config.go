@@ -101,6 +101,7 @@ type Limits struct {
 	Topics               int     `key:"topics"`
 	EventBytes           Bytes   `key:"event_bytes"`
 	HeaderBytes          Bytes   `key:"header_bytes"`
+	WebSocketMessages    int     `key:"websocket_messages"`
 	Publishes            int     `key:"publishes"`
 	PublishKeys          int     `key:"publish_keys"`
 	Logins               Bytes   `key:"logins"`

@@ -63,6 +63,7 @@ limits:                       # whoever meets one gets an answer that names it, 
                               # If all are in use, the new one is refused. As many topics again may have subscribers only
   event_bytes: 256KiB         # one event
   header_bytes: 16KiB         # the header of one request
+  websocket_messages: 100     # that one WebSocket client may send per second, in bursts of up to ten times as many
   publishes: 1024             # publishing requests at a time
   publish_keys: 1000000       # ids and Idempotency-Keys that are remembered, so that a repeated publish makes no second event
   logins: 256MiB              # memory for logins: tokens, and answers of access.ask. Above it, new streams with a login are told to

@@ -31,6 +31,7 @@ func relayConfig(c *config.Config) relay.Config {
 			Topics:               c.Limits.Topics,
 			EventBytes:           int(c.Limits.EventBytes),
 			HeaderBytes:          int(c.Limits.HeaderBytes),
+			WebSocketMessages:    c.Limits.WebSocketMessages,
 			Publishes:            c.Limits.Publishes,
 			PublishKeys:          c.Limits.PublishKeys,
 			Logins:               int(c.Limits.Logins),

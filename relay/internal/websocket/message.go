@@ -1,0 +1,106 @@
+package websocket
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/gobwas/ws"
+)
+
+// A Handler carries out the messages of one client. Its errors marshal as RFC 9457 problems.
+type Handler interface {
+	// SetKeys replaces the key filter; nil removes it. It must not block.
+	SetKeys(keys []string) error
+	// MayPublish reports whether the client may publish to any topic. It must not block.
+	MayPublish() bool
+	// Publish commits a batch item, in a goroutine of its own. The receipt marshals as an object.
+	Publish(item []byte) (receipt any, err error)
+}
+
+const maxRef = 256 // bytes
+
+// A message is what a client sends.
+type message struct {
+	ref     json.RawMessage // echoed in the reply
+	publish json.RawMessage // nil = it sets keys
+	keys    []string
+}
+
+// A badMessage is the problem with a malformed message.
+type badMessage struct {
+	Title  string `json:"title"`
+	Status int    `json:"status"`
+	Detail string `json:"detail"`
+	Field  string `json:"field,omitempty"`
+}
+
+func (b *badMessage) Error() string { return b.Detail }
+
+func malformed(field, format string, args ...any) error {
+	return &badMessage{"Bad Request", http.StatusBadRequest, fmt.Sprintf(format, args...), field}
+}
+
+// parseMessage returns the ref with an error, too, if it can.
+func parseMessage(text []byte) (m message, err error) {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(text, &fields) != nil {
+		return m, malformed("", `a message is one JSON object: {"keys":[...]} or {"publish":{...}}`)
+	}
+	if len(fields["ref"]) > maxRef+len(`""`) {
+		return m, malformed("ref", "ref is longer than %d bytes", maxRef)
+	}
+	m.ref, m.publish = fields["ref"], fields["publish"]
+	for name := range fields {
+		if name != "ref" && name != "keys" && name != "publish" {
+			return m, malformed("", "unknown field %.40q; a message has keys or publish, and may have ref", name)
+		}
+	}
+	switch keys := fields["keys"]; {
+	case (keys == nil) == (m.publish == nil):
+		return m, malformed("", "a message has either keys or publish")
+	case keys != nil && json.Unmarshal(keys, &m.keys) != nil:
+		return m, malformed("keys", "keys is an array of strings, or null for no filter")
+	}
+	return m, nil
+}
+
+func (s *Session) handleMessage(text []byte) {
+	m, err := parseMessage(text)
+	switch {
+	case err != nil:
+	case m.publish != nil:
+		done := make(chan []byte, 1)
+		s.input.publish = done
+		s.config.Go(func() {
+			done <- m.reply(s.handler.Publish(m.publish))
+			s.waker.Wake()
+		})
+		return
+	default:
+		s.charge(len(m.keys) / keysPerCost)
+		if err = s.handler.SetKeys(m.keys); err == nil && m.ref == nil {
+			return
+		}
+	}
+	s.replies = appendFrame(s.replies, ws.OpText, m.reply(nil, err))
+}
+
+// reply returns the acknowledgement, with the members of receipt, or the error. Neither has an "id",
+// which a client would take for the place to resume.
+func (m message) reply(receipt any, err error) []byte {
+	reply := struct {
+		Event string          `json:"event"`
+		Ref   json.RawMessage `json:"ref,omitempty"`
+		Error error           `json:"error,omitempty"`
+	}{"freshet.ack", m.ref, err}
+	if err != nil {
+		reply.Event = "freshet.error"
+	}
+	text, _ := json.Marshal(reply) // strings, numbers and valid JSON
+	if receipt != nil && err == nil {
+		members, _ := json.Marshal(receipt)
+		text = append(append(text[:len(text)-1], ','), members[1:]...)
+	}
+	return text
+}

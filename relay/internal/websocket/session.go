@@ -1,0 +1,141 @@
+// Package websocket serves a subscription over WebSocket (RFC 6455), without I/O of its own.
+//
+//	topic.Stream ─ items ─▶ encoder ─ frames ─▶ Session.Next ─▶ engine
+//	                                     replies ─┘
+//	engine ─▶ Session.Receive ─▶ decoder ─▶ message ─▶ Handler
+//
+// The engine owns a [Session], as it does any push.Body. A connection has no goroutine, except while
+// one of its publishes is being committed. It is not read meanwhile, nor while replies pile up, so
+// messages take effect in order and a fast client meets TCP backpressure instead of a queue.
+package websocket
+
+import (
+	"time"
+
+	"freshet/relay/internal/duplex"
+	"freshet/relay/internal/fanout"
+	"freshet/relay/push"
+)
+
+// Config is shared by all sessions of a relay.
+type Config struct {
+	Rate         int           // client messages per second and connection
+	MessageBytes int64         // size of a client message
+	PublishBytes int64         // the same, for a client that may publish
+	Stall        time.Duration // for a client to complete a message
+
+	Go       func(func())       // runs a publish in a goroutine
+	Exceeded func(limit string) // counts a connection that is closed because of LimitRate or LimitSize
+	Counted  func(delta int)    // counts open sessions
+
+	cache eventCache
+}
+
+// Names of the limits, for Config.Exceeded.
+const (
+	LimitRate = "websocket_messages"
+	LimitSize = "websocket_message_bytes"
+)
+
+// A Stream produces the frames of a subscription, with the Session as its encoder.
+type Stream interface {
+	push.Body
+	// InItem reports whether Next has returned only a part of a frame.
+	InItem() bool
+}
+
+// A Session is the push.Body and duplex.Body of one connection.
+type Session struct {
+	config  *Config
+	stream  Stream // nil = refused
+	handler Handler
+	waker   duplex.Waker
+
+	input   *input   // nil between messages, so that a viewer costs little
+	paidTo  int64    // rate limit: when the client's messages so far are paid off; see charge
+	replies []byte   // frames to send before the next event
+	closure *Closure // to send once replies are; from then on input is discarded
+	closed  bool     // the close frame is in replies
+	quiet   bool     // the client gets no control events
+}
+
+// NewSession returns a session. Call Serve or Refuse before an engine takes it.
+func NewSession(c *Config) *Session { return &Session{config: c} }
+
+// Serve has the session send stream, and pass the client's messages to h.
+func (s *Session) Serve(stream Stream, h Handler) {
+	s.stream, s.handler = stream, h
+	s.config.Counted(+1)
+}
+
+// Refuse has the session send nothing but a close frame.
+func (s *Session) Refuse(c *Closure) { s.closure = c }
+
+// Attach implements duplex.Body.
+func (s *Session) Attach(w duplex.Waker) { s.waker = w }
+
+// Start implements push.Body.
+func (s *Session) Start(loop int) {
+	if s.stream != nil {
+		s.stream.Start(loop)
+	}
+}
+
+// Next implements push.Body. Replies and the close frame go between the frames of the stream.
+func (s *Session) Next(most int) (p []byte, end bool) {
+	if len(s.replies) == 0 && s.closure == nil || s.inFrame() {
+		if p, end = s.stream.Next(most); end && (s.closure == nil || s.inFrame()) {
+			return p, true // the rest of the frame is lost, so no other can follow
+		}
+		if len(p) > 0 || s.inFrame() {
+			return p, false
+		}
+	}
+	if s.closure != nil && !s.closed && !s.isPublishing() { // a publish still gets its reply
+		s.replies, s.closed = s.closure.appendFrame(s.replies), true
+	}
+	if len(s.replies) == 0 {
+		return nil, false
+	}
+	paused := s.Paused()
+	n := min(most, len(s.replies))
+	if p, s.replies = s.replies[:n], s.replies[n:]; len(s.replies) == 0 {
+		s.replies = nil
+	}
+	if paused && !s.Paused() {
+		s.waker.Wake()
+	}
+	return p, s.closed && s.replies == nil
+}
+
+func (s *Session) inFrame() bool { return s.stream != nil && s.stream.InItem() }
+
+// Heartbeat implements push.Body. A client that has vanished is noticed by TCP, so no pong is awaited.
+func (s *Session) Heartbeat(most int) []byte {
+	if len(s.replies) > 0 || s.closure != nil {
+		return nil
+	}
+	return s.stream.Heartbeat(most)
+}
+
+// Close implements push.Body.
+func (s *Session) Close(cause error) {
+	if s.input != nil {
+		s.input.stopClock()
+	}
+	if s.stream != nil {
+		s.config.Counted(-1)
+		s.stream.Close(cause)
+	}
+}
+
+// WakeFilter returns the key filter of the stream.
+func (s *Session) WakeFilter() *fanout.Filter { return fanout.FilterOf(s.stream) }
+
+// Describe names the stream in the list of slow ones.
+func (s *Session) Describe() (client, topic string) {
+	if d, ok := s.stream.(interface{ Describe() (string, string) }); ok {
+		return d.Describe()
+	}
+	return "", ""
+}
