@@ -10,7 +10,7 @@ import (
 
 // maxRoundLogs is how many logs of a batch commit side by side. It bounds how long one step of the
 // protocol keeps other publishers and the links waiting.
-const maxRoundLogs = 5000
+const maxRoundLogs = 2048
 
 // CommitBatch commits events to many logs side by side, and sets the outcome of each. The events of
 // one log must be adjacent, and keep their order. Their bodies must never change afterwards. Keys and
