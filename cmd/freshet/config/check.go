@@ -26,6 +26,7 @@ func (l *loader) check() {
 		}
 	}
 	l.checkCluster()
+	l.checkRules()
 	l.checkDev()
 	names := map[string]int{}
 	for i := range l.config.Feeds {
@@ -149,10 +150,11 @@ func (l *loader) checkTLS() {
 	}
 }
 
+const mostCount, mostMemory, year = 1<<31 - 1, 1 << 50, 366 * 24 * time.Hour
+
 // checkAmounts checks that the numbers are within what a relay can do.
 func (l *loader) checkAmounts() {
 	c := l.config
-	const mostCount, mostMemory, year = 1<<31 - 1, 1 << 50, 366 * 24 * time.Hour
 	within(l, "topics.events", c.Topics.Events, 1, mostCount)
 	within(l, "topics.bytes", c.Topics.Bytes, 1<<10, 1<<40)
 	within(l, "topics.age", c.Topics.Age, time.Second, year)

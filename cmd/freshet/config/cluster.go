@@ -115,10 +115,11 @@ func (l *loader) checkCluster() {
 	l.checkClusterTrust()
 }
 
+const mostCopiedBytes, mostCopiedEvents = 256 << 20, 1 << 18
+
 // checkCopies bounds what is copied of a topic in one piece: to another relay, which takes this one for dead if it takes too long, or to
 // the disk.
 func (l *loader) checkCopies() {
-	const mostBytes, mostEvents = 256 << 20, 1 << 18
 	c := l.config
 	why := "the most that relays of a cluster copy of a topic"
 	if !c.Cluster.On() {
@@ -126,11 +127,11 @@ func (l *loader) checkCopies() {
 			return
 		}
 	}
-	if c.Topics.Bytes > mostBytes {
-		l.complain("topics.bytes", fmt.Sprintf("%v is more than %v, %s", c.Topics.Bytes, Bytes(mostBytes), why))
+	if c.Topics.Bytes > mostCopiedBytes {
+		l.complain("topics.bytes", fmt.Sprintf("%v is more than %v, %s", c.Topics.Bytes, Bytes(mostCopiedBytes), why))
 	}
-	if c.Topics.Events > mostEvents {
-		l.complain("topics.events", fmt.Sprintf("%d is more than %d, %s", c.Topics.Events, mostEvents, why))
+	if c.Topics.Events > mostCopiedEvents {
+		l.complain("topics.events", fmt.Sprintf("%d is more than %d, %s", c.Topics.Events, mostCopiedEvents, why))
 	}
 }
 

@@ -90,6 +90,8 @@ type Topics struct {
 	Linger   time.Duration `key:"linger"`
 	Forget   time.Duration `key:"forget"`
 	Coalesce time.Duration `key:"coalesce"`
+	IDs      string        `key:"ids"`   // origin or relay
+	Rules    *Rules        `key:"rules"` // nil: none
 }
 
 // Limits bounds what the relay takes in all.

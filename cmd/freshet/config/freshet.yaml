@@ -51,6 +51,10 @@ topics:                       # what is kept of each topic, for clients that rec
   forget: 24h                 # how long the newest id of an idle topic is remembered; after that, a client that comes back with
                               # it may be told of a gap that there was not. An erased topic cannot be used again before that
   coalesce: 0s                # how long events are collected before they are sent: fewer writes, later events; 0s: send at once
+  ids: origin                 # origin: subscribers get a publisher's ids, until one is reused; relay: always positions
+  rules: []                   # settings by topic; the first match wins. A rule has match (a topic, PREFIX/* or "*") and any of
+                              # events, bytes, age, keys, ended, coalesce, ids, compress_window, and priority (low, normal,
+                              # high: the order of eviction). Example: [{match: chat/*, age: 30d, priority: high}]
 
 limits:                       # whoever meets one gets an answer that names it, with few exceptions, and a metric counts that
   connections: 0              # open connections, by TCP and UDP together; 0: as many as the limit of open files (ulimit -n)
@@ -73,7 +77,8 @@ limits:                       # whoever meets one gets an answer that names it, 
                               # published to, and max_pulls of a feed; 1: all. A client is an IPv4 address or an IPv6 /64; an IPv6
                               # /48 may take twice as much. With 20,000 open files, a tenth is 2,000 connections. That is enough for
                               # a large office or for many phones behind one address, and leaves room for everybody else
-  memory: 256MiB              # events of all topics together; above it, the least recently used topics lose theirs first
+  memory: 256MiB              # events and state of all topics together. Eviction goes by priority: old events of the largest
+                              # logs first, state and topics with subscribers last
 
 compress:                     # for clients that accept gzip; each event is compressed once, however many get it
   level: 7                    # 1 (fast) to 9 (small); below 7, events under 128 bytes hardly get smaller

@@ -88,6 +88,10 @@ func setText(v reflect.Value, text string) error {
 		return set(target, parseList, text)
 	case *[]Feed:
 		return set(target, parseFeeds, text)
+	case **Rules:
+		return set(target, parseRules, text)
+	case **int, **Bytes, **time.Duration:
+		return setOptional(v, text)
 	case *[]Token:
 		return set(target, parseTokens, text)
 	case *string:

@@ -22,6 +22,7 @@ func relayConfig(c *config.Config) relay.Config {
 			Age:      c.Topics.Age,
 			Forget:   c.Topics.Forget,
 			Coalesce: c.Topics.Coalesce,
+			Rules:    topicRules(c.Topics),
 		},
 		Limits: relay.Limits{
 			Connections:          c.Limits.Connections,

@@ -16,6 +16,7 @@ import (
 var Reloadable = []string{
 	"publish.tokens", "access", "cors", "compress.except", "log.level", "log.requests",
 	"feeds", "limits.connections", "limits.subscribers", "limits.publishes", "limits.address_share",
+	"limits.memory", "topics.rules", "topics.ids",
 }
 
 func isReloadable(key string) bool {
@@ -57,7 +58,9 @@ func (r *reloader) reload() (done Reloaded, err error) {
 	if err != nil {
 		return done, err
 	}
-	if err := r.node.relay.Reload(relayConfig(c)); err != nil {
+	next := relayConfig(c)
+	next.Topics.Rules = reloadedRules(r.current.Topics, c.Topics)
+	if err := r.node.relay.Reload(next); err != nil {
 		return done, err
 	}
 	if takesTokens(c) {

@@ -1,0 +1,126 @@
+package config
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"freshet/origin/sse"
+)
+
+// Rules override settings by topic. The first match wins.
+type Rules []Rule
+
+// A Rule overrides the settings that are neither nil nor empty. The JSON form goes into SharedSum.
+type Rule struct {
+	Match          string         `key:"match"`
+	Events         *int           `key:"events" json:",omitempty"`
+	Bytes          *Bytes         `key:"bytes" json:",omitempty"`
+	Age            *time.Duration `key:"age" json:",omitempty"`
+	Keys           *int           `key:"keys" json:",omitempty"`
+	Ended          *time.Duration `key:"ended" json:",omitempty"`
+	Coalesce       *time.Duration `key:"coalesce" json:",omitempty"`
+	CompressWindow *Bytes         `key:"compress_window" json:",omitempty"`
+	Priority       string         `key:"priority" json:",omitempty"`
+	IDs            string         `key:"ids" json:",omitempty"`
+}
+
+// mostRules bounds the linear search for a topic's rule.
+const mostRules = 1000
+
+// List returns the rules. r can be nil.
+func (r *Rules) List() []Rule {
+	if r == nil {
+		return nil
+	}
+	return *r
+}
+
+// rules reads a list of rules. An empty list is nil, like the default.
+func (d *document) rules(path string, node *yaml.Node) *Rules {
+	var rules []Rule
+	list(d, path, node, &rules, func(path string, item *yaml.Node) (rule Rule) {
+		d.section(path, item, reflect.ValueOf(&rule).Elem())
+		return rule
+	})
+	if len(rules) == 0 {
+		return nil
+	}
+	return (*Rules)(&rules)
+}
+
+// parseRules reads the rules of a flag or a variable, which are YAML, too.
+func parseRules(text string) (*Rules, error) {
+	const example = "write it like [{match: chat/*, age: 30d}]"
+	var root yaml.Node
+	if err := yaml.Unmarshal([]byte(text), &root); err != nil {
+		return nil, fmt.Errorf("%w: %s", err, example)
+	}
+	if len(root.Content) == 0 || isNull(root.Content[0]) {
+		return nil, nil
+	}
+	d := &document{loader: &loader{config: &Config{}, origin: map[string]string{}}}
+	rules := d.rules("rules", root.Content[0])
+	if len(d.problems) > 0 {
+		return nil, fmt.Errorf("%s: %s", d.problems[0].Key, d.problems[0].Text)
+	}
+	return rules, nil
+}
+
+// setOptional is setText for a pointer, which is nil while the setting is absent.
+func setOptional(v reflect.Value, text string) error {
+	target := reflect.New(v.Type().Elem())
+	err := setText(target.Elem(), text)
+	if err == nil {
+		v.Set(target)
+	}
+	return err
+}
+
+func (l *loader) checkRules() {
+	c := l.config
+	l.checkChoice("topics.ids", &c.Topics.IDs, "origin", "relay")
+	rules := c.Topics.Rules.List()
+	if len(rules) > mostRules {
+		l.complain("topics.rules", fmt.Sprintf("has %d rules, at most %d are allowed", len(rules), mostRules))
+		return
+	}
+	mostEvents, mostBytes := mostCount, Bytes(1<<40)
+	if c.Cluster.On() || c.History.Dir != "" {
+		mostEvents, mostBytes = mostCopiedEvents, mostCopiedBytes
+	}
+	for i := range rules {
+		r, path := &rules[i], fmt.Sprintf("topics.rules[%d].", i)
+		if r.Match == "" {
+			l.complain(path+"match", `is missing: want a topic, a prefix like chat/*, or "*"`)
+		} else if err := sse.CheckPattern(r.Match); err != nil {
+			l.complain(path+"match", err.Error())
+		}
+		withinIfSet(l, path+"events", r.Events, 1, mostEvents)
+		withinIfSet(l, path+"bytes", r.Bytes, 1<<10, mostBytes)
+		withinIfSet(l, path+"age", r.Age, time.Second, year)
+		withinIfSet(l, path+"keys", r.Keys, 0, mostCount)
+		withinIfSet(l, path+"ended", r.Ended, time.Second, year)
+		withinIfSet(l, path+"coalesce", r.Coalesce, 0, time.Minute)
+		withinIfSet(l, path+"compress_window", r.CompressWindow, 512, 32<<10)
+		l.checkChoice(path+"priority", &r.Priority, "low", "normal", "high")
+		l.checkChoice(path+"ids", &r.IDs, "origin", "relay")
+	}
+}
+
+func withinIfSet[T ~int | ~int64](l *loader, key string, value *T, least, most T) {
+	if value != nil {
+		within(l, key, *value, least, most)
+	}
+}
+
+// checkChoice normalizes a word, which must be empty or one of the choices.
+func (l *loader) checkChoice(key string, word *string, choices ...string) {
+	if *word = strings.ToLower(strings.TrimSpace(*word)); *word != "" && !slices.Contains(choices, *word) {
+		l.complain(key, fmt.Sprintf("%q is not one of %s", *word, strings.Join(choices, ", ")))
+	}
+}

@@ -1,0 +1,41 @@
+package node
+
+import (
+	"cmp"
+
+	"freshet/cmd/freshet/config"
+	"freshet/ringbuf"
+)
+
+var priorities = map[string]ringbuf.Priority{"low": ringbuf.Low, "normal": ringbuf.Normal, "high": ringbuf.High}
+
+// topicRules completes each rule with the defaults of t.
+func topicRules(t config.Topics) *ringbuf.Rules {
+	complete := func(r config.Rule) ringbuf.Rule {
+		return ringbuf.Rule{
+			Match: r.Match,
+			Limits: ringbuf.Limits{
+				Events: *cmp.Or(r.Events, &t.Events),
+				Bytes:  int(*cmp.Or(r.Bytes, &t.Bytes)),
+				Age:    *cmp.Or(r.Age, &t.Age),
+				Keys:   *cmp.Or(r.Keys, &t.Keys),
+			},
+			Ended:    *cmp.Or(r.Ended, &t.Ended),
+			Coalesce: *cmp.Or(r.Coalesce, &t.Coalesce),
+			Window:   int(*cmp.Or(r.CompressWindow, new(config.Bytes))),
+			Priority: priorities[r.Priority],
+			RelayIDs: cmp.Or(r.IDs, t.IDs) == "relay",
+		}
+	}
+	rules := &ringbuf.Rules{Default: complete(config.Rule{})}
+	for _, r := range t.Rules.List() {
+		rules.List = append(rules.List, complete(r))
+	}
+	return rules
+}
+
+// reloadedRules returns the rules of next with the defaults in use, which only a restart changes.
+func reloadedRules(inUse, next config.Topics) *ringbuf.Rules {
+	inUse.Rules, inUse.IDs = next.Rules, next.IDs
+	return topicRules(inUse)
+}
