@@ -7,6 +7,7 @@ import (
 
 	"freshet/cmd/freshet/cli"
 	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/feeds"
 	"freshet/cmd/freshet/node"
 	"freshet/relay"
 )
@@ -35,6 +36,9 @@ connections a relay that you start from here has room for.`,
 			fmt.Fprintf(t.Stdout, "this machine has room for %d connections; for more it needs more %s\n", room, scarce)
 			if weakness := node.AccessConfig(c).Weakness(); weakness != "" {
 				fmt.Fprintln(t.Stdout, weakness)
+			}
+			for _, warning := range feeds.Warnings(c) {
+				fmt.Fprintln(t.Stdout, warning)
 			}
 			if wanted := c.Limits.Connections; wanted > room {
 				fmt.Fprintf(t.Stdout, "limits.connections is %d: that is more than there is room for\n", wanted)

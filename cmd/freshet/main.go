@@ -61,7 +61,7 @@ import (
 // commands stand in the order in which help lists them.
 var commands = cli.Commands{
 	runCommand, demoCommand, publishCommand, tailCommand, topCommand, clusterCommand, healthCommand,
-	keyCommand, tokenCommand, revokeCommand, reloadCommand, historyCommand, checkCommand, configCommand, versionCommand,
+	keyCommand, tokenCommand, revokeCommand, reloadCommand, historyCommand, checkCommand, feedCommand, configCommand, versionCommand,
 }
 
 func main() { commands.Main() }

@@ -27,11 +27,12 @@ type configured struct {
 type settings struct {
 	feed        config.Feed
 	authorities []byte // the content of the file feed.CA, which a source reads only once
+	sharedKeys  bool   // see sharesKeys
 }
 
 func settingsOf(feed config.Feed) settings {
 	authorities, _ := os.ReadFile(feed.CA) // newSource returns the error
-	return settings{feed, authorities}
+	return settings{feed: feed, authorities: authorities}
 }
 
 // configure makes the sources of these feeds. It keeps the sources of feeds whose settings have not changed.
@@ -42,15 +43,17 @@ func (f *Feeds) configure(list []config.Feed) (*configured, error) {
 	for i, feed := range list {
 		name := sharedName(feed, list)
 		made := settingsOf(feed)
+		made.sharedKeys = sharesKeys(i, list)
 		source := now.find(name, made)
 		history := now.histories[source]
 		if source == nil {
 			var err error
-			if source, history, err = newSource(feed); err != nil {
+			if source, history, err = newSource(feed, f.log.With("feed", name)); err != nil {
 				all = append(all, fmt.Errorf("feeds[%d]: %w", i, err))
 				continue
 			}
 			source.Name, source.Logger, source.Metrics = name, f.log, f.origins
+			source.SharedKeys = made.sharedKeys
 		}
 		if next.settings[source] = made; history != nil {
 			next.histories[source] = history
@@ -122,7 +125,9 @@ func (c *configured) template(topic string) *origin.Source {
 
 // brings reports whether the source of a steady feed can have events of the topic.
 func brings(s *origin.Source, topic string) bool {
-	return topic == s.Topic || s.Prefix != "" && strings.HasPrefix(topic, s.Prefix)
+	names, prefixes := s.Topics()
+	return slices.Contains(names, topic) ||
+		slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(topic, prefix) })
 }
 
 // history returns the History for a topic, and the name of the feed's log; nil = the topic's origin cannot be read

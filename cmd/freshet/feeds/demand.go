@@ -118,7 +118,8 @@ func (d *demand) join(n demandNode, r *relay.Relay) {
 
 // connect makes demand the Sink of a source, and checks the source.
 func (d *demand) connect(source *origin.Source) error {
-	source.Sink, source.Log = d, d
+	source.Sink, source.Log, source.Store = d, d, store{d.feeds.states, d.commit}
+	source.Health = func(topic string, err error) { d.feeds.outages.set(err == nil, scope{source.Name, topic}) }
 	source.MakeRoom = func(ctx context.Context) bool { return d.makeRoom(ctx, source) }
 	return source.Check()
 }
@@ -363,6 +364,8 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	t.begun = newest != ""
 	d.mu.Unlock()
 	switch {
+	case !p.source.ResumesFromEvents():
+		at = origin.Place{Begun: newest != ""}
 	case newest == "" && sse.UsableID(at.Cursor):
 		d.node.SetOriginID(t.name, at.Cursor)
 	case newest != "" && given:
@@ -370,6 +373,8 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	case newest != "":
 		at = origin.Place{Begun: true}
 	}
+	d.feeds.outages.set(false, scope{p.source.Name, t.name})
+	defer d.feeds.outages.forget(scope{p.source.Name, t.name})
 	d.feeds.metrics.topics.Inc()
 	defer d.feeds.metrics.topics.Dec()
 	err := p.source.Follow(p.ctx, t.name, at, open, func() {

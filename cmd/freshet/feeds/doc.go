@@ -9,6 +9,10 @@
 //	demand_follow.go  the same at the relays with the subscribers
 //	archive.go        events from before the logs of topics, where an origin can be read again
 //	commit.go         how both kinds commit events, and notice that another relay pulls
+//	store.go          the state of topics, for polls and snapshots
+//	outages.go        freshet.source at every relay
+//	unconfigured.go   feeds that their owner lacks
+//	trial.go          "freshet feed try"
 //
 // The cluster gives a relay the charge of a feed, or of a topic, under an epoch. The relay pulls until the charge changes, or until
 // the owner of a topic refuses an event because it has seen a later epoch.

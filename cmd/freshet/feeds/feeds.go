@@ -28,6 +28,7 @@ type Feeds struct {
 	idle    bool    // this relay never owns a log
 	demand  *demand // for topics of the templates
 	archive *archive
+	states  *states
 	age     time.Duration // how long a log keeps an entry
 	linger  time.Duration // how long a template's topic is still pulled after the last subscriber has left
 	log     *slog.Logger
@@ -35,12 +36,13 @@ type Feeds struct {
 	origins *origin.Metrics
 
 	configured atomic.Pointer[configured] // replaced by a reload
+	outages    outages
 
 	// Guarded by mu.
 	mu     sync.Mutex
 	steady map[string]*steadyFeed // by the names of their logs, including those that only other relays have or had
 	ctx    context.Context        // of all pulls; nil unless Run is under way
-	pulls  sync.WaitGroup         // goroutines of steady feeds
+	pulls  sync.WaitGroup         // goroutines of steady feeds, and those that watch for outages
 }
 
 // A feedsNode is the part of the cluster that the feeds need; *cluster.Node implements it.
@@ -64,14 +66,23 @@ func Open(c *config.Config, log *slog.Logger, registry prometheus.Registerer) (*
 		log: log, metrics: newMetrics(registry), origins: origin.NewMetrics(registry),
 	}
 	if registry != nil {
-		registry.MustRegister(lags{f})
+		registry.MustRegister(lags{f}, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "freshet_feed_outages", Help: "Topics and prefixes whose feed this relay is in charge of, and reports as down with freshet.source.",
+		}, f.outages.down))
 	}
 	f.configured.Store(new(configured))
 	f.demand, f.archive = newDemand(f), newArchive(f, c)
 	f.demand.setShare(c.Limits.AddressShare)
 	feeds, err := f.configure(c.Feeds)
 	f.configured.Store(feeds)
+	f.warn(c)
 	return f, err
+}
+
+func (f *Feeds) warn(c *config.Config) {
+	for _, warning := range Warnings(c) {
+		f.log.Warn(warning)
+	}
 }
 
 // Upstream returns the relay's Upstream, for topics that are pulled while somebody subscribes.
@@ -86,6 +97,12 @@ func (f *Feeds) Join(n *cluster.Node, r *relay.Relay) error {
 	f.node, f.relay, f.idle = n, r, n.Role == agree.Edge
 	n.LogHandlers[feedLogs] = func(name string, entries []agree.Entry) { f.steadyFeed(feedLog + name).show(entries) }
 	n.OwnershipChanged, n.Sources = f.ownershipChanged, logSources{f.demand}
+	f.states = &states{node: n, relay: r, pins: map[string]int{}}
+	answers := cluster.Answers{
+		topicsQuestion: f.states.answerTopics, outagesQuestion: f.outages.answer, configuredQuestion: f.answerConfigured,
+	}
+	maps.Copy(answers, n.Answers)
+	n.Answers = answers
 	f.demand.join(topicNode{n}, r)
 	feeds := f.configured.Load()
 	if err := f.connect(feeds, new(configured)); err != nil {
@@ -103,6 +120,13 @@ func (f *Feeds) Run(ctx context.Context) {
 		f.pulls.Go(func() { feed.run(ctx) })
 	}
 	f.mu.Unlock()
+	node, topics := f.states.node, f.relay.Topics()
+	broadcast := func(question string) { cluster.Ask[bool](ctx, node, func(string) string { return question }) }
+	f.pulls.Go(func() { f.outages.run(ctx, topics, broadcast) })
+	if !node.Alone {
+		f.pulls.Go(func() { watchOwners(ctx, node, topics) })
+		f.pulls.Go(func() { f.watchUnconfigured(ctx, node) })
+	}
 	f.demand.run(ctx)
 	f.mu.Lock()
 	f.ctx = nil // nothing starts any more
@@ -123,6 +147,7 @@ func (f *Feeds) Reload(c *config.Config) (use func(), err error) {
 	}
 	return func() {
 		f.demand.setShare(c.Limits.AddressShare)
+		f.warn(c)
 		f.use(feeds)
 		f.node.RepeatOwnership()
 		f.relay.Topics().FollowAgain()

@@ -42,7 +42,7 @@ func TestReloadReadsAuthorities(t *testing.T) {
 	}
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	list := []config.Feed{{Template: server.URL + "/{topic}", CA: ca}}
-	f := &Feeds{}
+	f := &Feeds{log: slog.New(slog.DiscardHandler)}
 	f.configured.Store(new(configured))
 	for _, c := range []struct {
 		authority []byte
@@ -169,7 +169,7 @@ func TestFeedSettingsArrive(t *testing.T) {
 	source, _, err := newSource(config.Feed{
 		URL: []string{"http://a.test/", "http://b.test/"}, Prefix: "p/", Headers: map[string]string{"x-a": "b"},
 		Retry: 1, Idle: 2, MaxEvent: 3, MaxPulls: 4, MissFor: 5, MissRate: 6,
-	})
+	}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

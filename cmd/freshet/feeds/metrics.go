@@ -4,9 +4,10 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // metrics counts what this relay pulls.
 type metrics struct {
-	pulled    prometheus.Gauge
-	topics    prometheus.Gauge
-	takeovers prometheus.Counter
+	pulled       prometheus.Gauge
+	topics       prometheus.Gauge
+	takeovers    prometheus.Counter
+	unconfigured prometheus.Gauge
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -20,9 +21,12 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		takeovers: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "freshet_feed_takeovers_total", Help: "Feeds that this relay has continued where another relay of the cluster had stopped.",
 		}),
+		unconfigured: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "freshet_feeds_unconfigured", Help: "Feeds that nobody pulls: this relay is in charge, and only others have them in their configuration.",
+		}),
 	}
 	if r != nil {
-		r.MustRegister(m.pulled, m.topics, m.takeovers)
+		r.MustRegister(m.pulled, m.topics, m.takeovers, m.unconfigured)
 	}
 	return m
 }

@@ -3,6 +3,7 @@ package feeds
 import (
 	"crypto/tls"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -11,39 +12,87 @@ import (
 
 	"freshet/cmd/freshet/config"
 	"freshet/origin"
+	"freshet/origin/mapping"
 	"freshet/origin/nats"
+	"freshet/origin/redis"
+	"freshet/origin/websocket"
 )
 
 // newSource returns the origin.Source of a feed, and its History; nil = the origin cannot be read again. The URLs say
 // what kind of origin it is.
-func newSource(c config.Feed) (*origin.Source, origin.History, error) {
+func newSource(c config.Feed, log *slog.Logger) (*origin.Source, origin.History, error) {
 	secure, err := feedTLS(c)
 	if err != nil {
 		return nil, nil, err
 	}
-	source := &origin.Source{Topic: c.Topic, Prefix: c.Prefix, Retry: c.Retry}
+	source := &origin.Source{Topic: c.Topic, Prefix: c.Prefix, Retry: c.Retry, Redact: secretsOf(c, nil).inErrors()}
+	if err := setMapping(source, c); err != nil {
+		return nil, nil, err
+	}
 	switch c.Kind() {
 	case config.NATS:
 		stream := &nats.Stream{
 			URLs: c.URL, Topic: c.Topic,
-			User: c.User, Password: c.Password, Token: c.Token, Credentials: c.Creds, TLS: secure,
+			User: c.User, Password: c.Password, Token: c.Token, Credentials: c.Creds, TLS: secure, Log: log,
 		}
 		source.Open = stream.Open
+		if c.HasMapping() || len(c.Fail) > 0 || len(c.Skip) > 0 { // the stream's records are not the topics' events
+			return source, nil, stream.Check()
+		}
 		return source, stream, stream.Check()
+	case config.Redis:
+		source.URLs = c.URL
+		source.Transport, err = redis.New(redis.Config{URLs: c.URL, Prefix: c.Prefix, User: c.User, Password: c.Password, TLS: secure})
+		return source, nil, err
 	default:
 		overHTTP(source, c, secure)
 		return source, nil, nil
 	}
 }
 
-// overHTTP makes the source pull Server-Sent Events.
+// setMapping says how the source's messages become events.
+func setMapping(source *origin.Source, c config.Feed) (err error) {
+	source.Skip, source.Snapshot = c.Skip, c.Snapshot
+	source.MaxEvent, source.MaxMessage = int(c.MaxEvent), int(c.MaxMessage)
+	if len(c.Fail) > 0 {
+		source.Fail, err = mapping.Fail(c.Fail)
+	}
+	if err != nil || !c.HasMapping() {
+		return err
+	}
+	m := mapping.Config{Each: c.Each, Key: c.EventKey, Type: c.Event}
+	if c.MapsTopics() {
+		source.Topic, m.Topics = "", c.AllTopics()
+	}
+	source.Mapper, err = mapping.New(m)
+	return err
+}
+
+// webTransport returns the transport for an http(s) or ws(s) URL.
+func webTransport(c config.Feed) origin.Transport {
+	switch {
+	case c.Kind() == config.WebSocket:
+		t := &websocket.Transport{DropAwaited: !c.HasMapping()}
+		for _, step := range c.Send {
+			t.Send = append(t.Send, websocket.Step(step))
+		}
+		return t
+	case c.Poll > 0:
+		return origin.HTTPPoll{Interval: c.Poll}
+	case c.Resume == config.NoResume:
+		return origin.HTTPStream{Format: origin.Format(c.Format), NoResume: true}
+	}
+	return origin.HTTPStream{Format: origin.Format(c.Format), ResumeParameter: c.Resume}
+}
+
+// overHTTP sets up a source whose connections begin with an HTTP request.
 func overHTTP(source *origin.Source, c config.Feed, secure *tls.Config) {
 	source.URLs, source.Template = c.URL, c.Template
 	source.Header = http.Header{}
 	for name, value := range c.Headers {
 		source.Header.Set(name, value)
 	}
-	source.IdleTimeout, source.MaxEvent = c.Idle, int(c.MaxEvent)
+	source.Transport, source.Redirects, source.IdleTimeout = webTransport(c), c.Redirects, c.Idle
 	source.MaxPulls, source.MissFor, source.MissRate = c.MaxPulls, c.MissFor, c.MissRate
 	source.TLS = secure
 	if c.HTTP3 {

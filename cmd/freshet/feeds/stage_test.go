@@ -20,6 +20,7 @@ import (
 
 	"freshet/cluster"
 	"freshet/cluster/agree"
+	"freshet/cmd/freshet/child"
 	"freshet/cmd/freshet/config"
 	"freshet/origin/sse"
 	"freshet/relay"
@@ -35,6 +36,8 @@ type stage struct {
 	origin *puppetOrigin
 	relay  *relay.Relay
 	client *http.Client // of subscribers
+	log    *child.Transcript
+	node   *cluster.Node
 	counts *prometheus.Registry
 }
 
@@ -52,13 +55,18 @@ func play(t *testing.T, feeds string, tell func(s *stage)) {
 // newStage starts a relay whose feeds are pulled through the transport.
 func newStage(t *testing.T, feedList string, origins http.RoundTripper, c relay.Config) *stage {
 	t.Helper()
-	conf, err := config.Load(config.Layers{Flags: []config.Setting{{Flag: "-feed", Key: "feeds", Text: feedList}}})
+	layers := config.Layers{Flags: []config.Setting{{Flag: "-feed", Key: "feeds", Text: feedList}}}
+	if strings.Contains(feedList, "feeds:") { // a whole configuration
+		layers = config.Layers{File: writeConfig(t, feedList)}
+	}
+	conf, err := config.Load(layers)
 	if err != nil {
 		t.Fatal(err)
 	}
+	log := child.NewTranscript()
 	counts := prometheus.NewRegistry()
 	conf.Limits.AddressShare, conf.Topics.Age = 1, c.Topics.Age // all subscribers have one address
-	f, err := Open(conf, slog.New(slog.DiscardHandler), counts)
+	f, err := Open(conf, slog.New(slog.NewTextHandler(log, nil)), counts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,16 +74,17 @@ func newStage(t *testing.T, feedList string, origins http.RoundTripper, c relay.
 		source.Client = &http.Client{Transport: origins}
 	}
 	c.Upstream = f.Upstream()
-	s := &stage{t: t, counts: counts}
+	s := &stage{t: t, counts: counts, log: log}
 	n := cluster.New("alone", nil)
 	n.Alone, n.LogHandlers, n.Log = true, map[string]func(string, []agree.Entry){}, slog.New(slog.DiscardHandler)
-	n.Limits = agree.Limits{Events: cmp.Or(c.Topics.Events, conf.Topics.Events), Bytes: int(conf.Topics.Bytes), Age: conf.Topics.Age}
+	n.Limits = agree.Limits{Events: cmp.Or(c.Topics.Events, conf.Topics.Events), Bytes: int(conf.Topics.Bytes), Age: conf.Topics.Age, Keys: conf.Topics.Keys}
 	n.Topics, n.PublishKeys = cmp.Or(c.Limits.Topics, conf.Limits.Topics), conf.Limits.PublishKeys
 	n.Linger, n.Forget = conf.Topics.Linger, conf.Topics.Forget
 	c.Dev, c.Logs = true, n
 	if s.relay, err = relay.New(c); err != nil {
 		t.Fatal(err)
 	}
+	s.node = n
 	n.Rings = s.relay.Topics()
 	if err := f.Join(n, s.relay); err != nil {
 		t.Fatal(err)
@@ -287,10 +296,11 @@ type listener struct {
 	cancel context.CancelFunc
 	over   chan struct{}
 
-	mu     sync.Mutex
-	lines  []string
-	events []sse.Event // all of them
-	lastID string
+	mu      sync.Mutex
+	lines   []string
+	events  []sse.Event // all but those in sources
+	sources []string    // the data of freshet.source, which has no place in the order
+	lastID  string
 }
 
 // Listen subscribes, and returns when the relay has answered.
@@ -336,8 +346,11 @@ func (l *listener) read(stream io.Reader) {
 		}
 		l.mu.Lock()
 		l.lastID = e.ID
-		l.lines = append(l.lines, eventLine(e))
-		l.events = append(l.events, e)
+		if e.Type == "freshet.source" {
+			l.sources = append(l.sources, string(e.Data))
+		} else {
+			l.lines, l.events = append(l.lines, eventLine(e)), append(l.events, e)
+		}
 		l.mu.Unlock()
 	}
 }
@@ -350,6 +363,8 @@ func eventLine(e sse.Event) string {
 		return "end"
 	case e.Type == sse.TypeGap:
 		return "gap " + strings.Join(gapFields(e.Data), " ")
+	case e.Remove:
+		return e.ID + " remove " + string(e.Data)
 	case e.Type != "":
 		return e.ID + " " + e.Type + "=" + string(e.Data)
 	}

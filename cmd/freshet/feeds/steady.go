@@ -41,6 +41,8 @@ type steadyFeed struct {
 	topics  *topic.Set
 	idle    bool          // this relay never owns a log
 	refresh time.Duration // how often a record is repeated, so that the log does not drop it for its age
+	store   store
+	outages *outages
 	metrics *metrics
 	log     *slog.Logger
 
@@ -87,15 +89,17 @@ func newSteadyFeed(all *Feeds, n steadyNode, log string) *steadyFeed {
 		topic: log, node: n, topics: all.relay.Topics(), idle: all.idle, refresh: max(all.age/3, time.Second), metrics: all.metrics,
 		log: all.log.With("feed", strings.TrimPrefix(log, feedLog)), changed: make(chan struct{}),
 	}
-	f.Intake = all.relay.Intake(func(ctx context.Context, topic string, events []ringbuf.Entry, gap bool) (string, error) {
+	commit := func(ctx context.Context, topic string, events []ringbuf.Entry, gap bool) (string, error) {
 		return f.pull.commit(ctx, topic, events, gap)
-	})
+	}
+	f.Intake, f.store, f.outages = all.relay.Intake(commit), store{all.states, commit}, &all.outages
 	return f
 }
 
 // connect makes the feed the Sink of a source, and checks the source.
 func (f *steadyFeed) connect(source *origin.Source) error {
-	source.Sink, source.Log = f, f
+	source.Sink, source.Log, source.Store = f, f, f.store
+	source.Health = func(_ string, err error) { f.outages.set(err == nil, scopesOf(source)...) }
 	source.Moved = func(p origin.Place) { f.change(func() { f.moved = &p }) }
 	return source.Check()
 }
@@ -111,7 +115,6 @@ func (f *steadyFeed) use(source *origin.Source) {
 	}
 	f.change(func() {
 		f.source = source
-		f.warnIfMissing()
 		if f.stop != nil {
 			f.stop()
 		}
@@ -146,6 +149,8 @@ func (f *steadyFeed) run(ctx context.Context) {
 // pullUnder pulls the feed under an epoch until ctx ends, the origin has ended the feed, or another relay pulls. In the
 // last case, the cluster can still give this relay the feed again, under a new epoch.
 func (f *steadyFeed) pullUnder(ctx context.Context, stop context.CancelFunc, epoch uint64, source *origin.Source) {
+	f.outages.set(false, scopesOf(source)...)
+	defer f.outages.forget(scopesOf(source)...)
 	last := f.pull.mark
 	records := committer{f.node, f.topics, stop, agree.FeedMark{Name: f.topic, Epoch: epoch}}
 	if last.Epoch == epoch { // the last pull had another source
@@ -264,18 +269,17 @@ func (f *steadyFeed) charge(epoch uint64) {
 			return
 		}
 		f.epoch = epoch
-		f.warnIfMissing()
 		if f.stop != nil {
 			f.stop()
 		}
 	})
 }
 
-// warnIfMissing logs that this relay must pull a feed that it does not know. The caller holds mu.
-func (f *steadyFeed) warnIfMissing() {
-	if f.epoch != 0 && f.source == nil {
-		f.log.Warn("feed not pulled by any relay: this one has to, and it is not configured here; configure the same feeds on every relay that can own topics")
-	}
+// lacksSource reports whether this relay must pull a feed that is not in its configuration.
+func (f *steadyFeed) lacksSource() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.epoch != 0 && f.source == nil
 }
 
 // show reads new entries of the log. They are in order, but can be of another branch of the log than those before. The

@@ -1,0 +1,12 @@
+package cluster
+
+import "context"
+
+// CutOff lists the logs that have subscribers at this relay and no working path to their owner. That
+// is normal for a moment, while a log is opened or changes its owner.
+func (n *Node) CutOff(ctx context.Context) ([]string, error) {
+	if n.Alone {
+		return nil, nil
+	}
+	return ask(ctx, n, func() []string { return n.relay.CutOff() })
+}

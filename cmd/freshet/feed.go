@@ -1,0 +1,142 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"freshet/cmd/freshet/cli"
+	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/feeds"
+	"freshet/origin/sse"
+)
+
+var feedCommand = &cli.Command{
+	Name:    "feed",
+	Args:    "try [FILE [SAMPLE]]",
+	Summary: "try a feed's configuration without publishing",
+	Details: `Connects to the origin of a feed in FILE, and prints each event as a line of JSON with its
+topic, key, type and data. Standard error says why an item was dropped. Credentials are redacted.
+FILE is a relay's configuration, or a single entry of its feeds.
+
+With SAMPLE ("-" for standard input), it reads saved messages and makes no connection: an event
+stream, JSON values (one per response for a polled feed), or a WebSocket transcript in which the
+provider's lines begin with "< ". Use a sample if a relay holds the provider's only connection.`,
+	Define: func(flags *flag.FlagSet) cli.Action {
+		var o tryOptions
+		flags.StringVar(&o.file, "config", "", "configuration `FILE` (or FRESHET_CONFIG)")
+		flags.StringVar(&o.name, "name", "", "the feed's `NAME`, topic, prefix or index, if there are several")
+		flags.StringVar(&o.topic, "topic", "", "the `TOPIC` to pull from a template")
+		flags.IntVar(&o.limit, "n", 0, "stop after `N` events")
+		return func(ctx context.Context, t *cli.Terminal, args []string) error {
+			if len(args) == 0 || args[0] != "try" {
+				return cli.Misuse("needs the subcommand try")
+			}
+			if args = args[1:]; o.file == "" && len(args) > 0 {
+				o.file, args = args[0], args[1:]
+			}
+			if o.file = cmp.Or(o.file, t.Variable("FRESHET_CONFIG")); o.file == "" || len(args) > 1 {
+				return cli.Misuse("try needs one FILE, and takes one SAMPLE")
+			}
+			if len(args) == 1 {
+				o.sample = args[0]
+			}
+			return tryFeed(ctx, t, o)
+		}
+	},
+}
+
+type tryOptions struct {
+	file, sample, name, topic string
+	limit                     int
+}
+
+func tryFeed(ctx context.Context, t *cli.Terminal, o tryOptions) error {
+	all, err := config.LoadFeeds(o.file, t.Environ)
+	if err != nil {
+		return err
+	}
+	trial := feeds.Trial{Topic: o.topic, Environ: t.Environ}
+	if trial.Feed, err = chooseFeed(all, o.name); err != nil {
+		return err
+	}
+	if o.sample == "-" {
+		trial.Sample = t.Stdin
+	} else if o.sample != "" {
+		file, err := os.Open(o.sample)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		trial.Sample = file
+	}
+
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	events := 0
+	trial.Dropped = func(why string) { t.Say("dropped: %s", escapeControls(why)) }
+	trial.Event = func(e sse.Event) {
+		if ctx.Err() != nil {
+			return
+		}
+		_, err := fmt.Fprintln(t.Stdout, trialLine(e))
+		if events++; err != nil || events == o.limit {
+			stop()
+		}
+	}
+	if err := trial.Run(ctx); err != nil {
+		return errors.New(escapeControls(err.Error()))
+	}
+	if events == 0 && o.sample != "" {
+		return errors.New("the sample gave no event")
+	}
+	return nil
+}
+
+func chooseFeed(all []config.Feed, name string) (config.Feed, error) {
+	var names []string
+	for i, feed := range all {
+		names = append(names, cmp.Or(feed.Name, feed.Topic, feed.Prefix, strconv.Itoa(i)))
+		if name == names[i] || name == strconv.Itoa(i) || name == "" && len(all) == 1 {
+			return feed, nil
+		}
+	}
+	if len(all) == 0 {
+		return config.Feed{}, cli.Misuse("the configuration has no feeds")
+	}
+	return config.Feed{}, cli.Misuse("choose a feed with -name: %s", strings.Join(names, ", "))
+}
+
+func trialLine(e sse.Event) string {
+	var line strings.Builder
+	encoder := json.NewEncoder(&line)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(struct { // strings always can be encoded
+		Topic  string `json:"topic"`
+		Key    string `json:"key"`
+		Event  string `json:"event"`
+		Data   string `json:"data"`
+		Remove bool   `json:"remove,omitempty"`
+	}{e.Topic, e.Key, e.Type, string(e.Data), e.Remove})
+	return escapeControls(strings.TrimSpace(line.String()))
+}
+
+// escapeControls keeps a provider's text from steering the terminal.
+func escapeControls(text string) string {
+	var escaped strings.Builder
+	for _, r := range text {
+		if unicode.IsControl(r) {
+			fmt.Fprintf(&escaped, `\u%04x`, r)
+		} else {
+			escaped.WriteRune(r)
+		}
+	}
+	return escaped.String()
+}

@@ -1,0 +1,261 @@
+package feeds
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"freshet/cluster"
+	"freshet/origin"
+	"freshet/origin/sse"
+)
+
+// Only the relay that pulls a feed knows that it is down, and subscribers at every relay must be told.
+//
+//	origin.Source --Health--> outages --report, repeated--> outages of each relay --> freshet.source
+//
+// A report is a lease, so none outlives a relay that dies. It lasts long enough for a successor to
+// take the outage over with its original time. While all feeds work, nothing is sent.
+
+const (
+	outageDelay  = 10 * time.Second // shorter outages are not reported
+	outageRepeat = 2 * time.Second
+	outageLease  = 15 * time.Second
+	outageTick   = 250 * time.Millisecond
+
+	outagesQuestion = "feed-outages"
+	reportsAtOnce   = 128
+)
+
+// A scope is a topic of a feed, or a prefix with a final "*".
+type scope struct {
+	Feed    string `json:"feed"`
+	Pattern string `json:"pattern"`
+}
+
+// scopesOf returns the scopes of a steady feed.
+func scopesOf(source *origin.Source) (scopes []scope) {
+	names, prefixes := source.Topics()
+	for _, name := range names {
+		scopes = append(scopes, scope{source.Name, name})
+	}
+	for _, prefix := range prefixes {
+		scopes = append(scopes, scope{source.Name, prefix + "*"})
+	}
+	return scopes
+}
+
+// A report is what the relay that pulls tells the others.
+type report struct {
+	scope
+	Since int64 `json:"since"` // down since then, in Unix milliseconds; 0 = up again
+}
+
+type lease struct{ since, until time.Time }
+
+// A statusDisplay tells this relay's subscribers; *topic.Set implements it.
+type statusDisplay interface {
+	SourceDown(reporter, pattern string, since time.Time)
+	SourceUp(reporter, pattern string)
+}
+
+// outages knows which feeds of the cluster are down. The zero value knows of none.
+type outages struct {
+	mu     sync.Mutex
+	pulled map[scope]time.Time // by this relay: since when it is down; zero = it works
+	leases map[scope]lease     // reported by any relay, this one too
+	busy   chan struct{}       // closed at the next change; nil = nobody waits
+}
+
+// set notes the health of a pull at this relay.
+func (o *outages) set(up bool, scopes ...scope) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.wake()
+	if o.pulled == nil {
+		o.pulled = map[scope]time.Time{}
+	}
+	for _, s := range scopes {
+		inherited, reported := o.leases[s]
+		switch {
+		case up:
+			o.pulled[s] = time.Time{}
+		case !o.pulled[s].IsZero():
+		case reported:
+			o.pulled[s] = inherited.since
+		default:
+			o.pulled[s] = time.Now()
+		}
+	}
+}
+
+// forget is called when this relay no longer pulls.
+func (o *outages) forget(scopes ...scope) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, s := range scopes {
+		delete(o.pulled, s)
+	}
+}
+
+// down returns how many scopes that this relay pulls are reported as down.
+func (o *outages) down() (n float64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, since := range o.pulled {
+		if !since.IsZero() && time.Since(since) >= outageDelay {
+			n++
+		}
+	}
+	return n
+}
+
+// due returns the changes; with repeat, also the outages that were reported before.
+func (o *outages) due(repeat bool) (reports []report) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for s, since := range o.pulled {
+		switch _, reported := o.leases[s]; {
+		case since.IsZero() && reported:
+			reports = append(reports, report{s, 0})
+		case since.IsZero():
+		case reported && repeat, !reported && time.Since(since) >= outageDelay:
+			reports = append(reports, report{s, since.UnixMilli()})
+		}
+	}
+	return reports
+}
+
+func (o *outages) accept(reports []report) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.wake()
+	if o.leases == nil {
+		o.leases = map[scope]lease{}
+	}
+	for _, r := range reports {
+		if r.Since == 0 {
+			delete(o.leases, r.scope)
+		} else {
+			o.leases[r.scope] = lease{time.UnixMilli(r.Since), time.Now().Add(outageLease)}
+		}
+	}
+}
+
+func (o *outages) answer(argument string) any {
+	var reports []report
+	if json.Unmarshal([]byte(argument), &reports) != nil {
+		return nil
+	}
+	o.accept(reports)
+	return true
+}
+
+// current drops the leases that have expired, and returns the others.
+func (o *outages) current() map[scope]lease {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	maps.DeleteFunc(o.leases, func(_ scope, l lease) bool { return time.Now().After(l.until) })
+	return maps.Clone(o.leases)
+}
+
+// run reports this relay's outages with broadcast, and displays those of all, until ctx ends.
+func (o *outages) run(ctx context.Context, display statusDisplay, broadcast func(question string)) {
+	var shown map[scope]lease
+	var repeated time.Time
+	every(ctx, outageTick, func() {
+		repeat := time.Since(repeated) >= outageRepeat
+		if repeat {
+			repeated = time.Now()
+		}
+		reports := o.due(repeat)
+		o.accept(reports)
+
+		leases := o.current()
+		for s, l := range leases {
+			display.SourceDown(feedLog+s.Feed, s.Pattern, l.since)
+			delete(shown, s)
+		}
+		for s := range shown {
+			display.SourceUp(feedLog+s.Feed, s.Pattern)
+		}
+		shown = leases
+
+		var sending sync.WaitGroup
+		for some := range slices.Chunk(reports, reportsAtOnce) {
+			sending.Go(func() { broadcast(question(outagesQuestion, some)) })
+		}
+		sending.Wait()
+		if len(shown) == 0 {
+			o.awaitTrouble(ctx)
+		}
+	})
+}
+
+// awaitTrouble waits for a change, unless something is down.
+func (o *outages) awaitTrouble(ctx context.Context) {
+	busy := make(chan struct{})
+	o.mu.Lock()
+	trouble := len(o.leases) > 0
+	for _, since := range o.pulled {
+		trouble = trouble || !since.IsZero()
+	}
+	o.busy = busy
+	o.mu.Unlock()
+	if !trouble {
+		select {
+		case <-busy:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// wake ends awaitTrouble. The caller holds mu.
+func (o *outages) wake() {
+	if o.busy != nil {
+		close(o.busy)
+		o.busy = nil
+	}
+}
+
+// watchOwners tells the subscribers of topics whose owner this relay cannot reach, until ctx ends.
+func watchOwners(ctx context.Context, n *cluster.Node, display statusDisplay) {
+	const reporter = "owner"
+	var before map[string]time.Time
+	every(ctx, time.Second, func() {
+		logs, err := n.CutOff(ctx)
+		if err != nil {
+			return // the relay is starting or stopping
+		}
+		now := make(map[string]time.Time, len(logs))
+		for _, log := range logs {
+			since, known := before[log]
+			if !known {
+				since = time.Now()
+			}
+			if now[log] = since; time.Since(since) >= outageDelay {
+				display.SourceDown(reporter, sse.TopicOfLog(log), since)
+			}
+			delete(before, log)
+		}
+		for log := range before {
+			display.SourceUp(reporter, sse.TopicOfLog(log))
+		}
+		before = now
+	})
+}
+
+// every calls do at an interval until ctx ends.
+func every(ctx context.Context, interval time.Duration, do func()) {
+	for tick := time.Tick(interval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+			do()
+		}
+	}
+}

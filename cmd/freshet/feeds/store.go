@@ -1,0 +1,171 @@
+package feeds
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"freshet/cluster"
+	"freshet/origin"
+	"freshet/origin/sse"
+	"freshet/relay"
+	"freshet/ringbuf"
+)
+
+// states reads the state of topics for polls and snapshots. The relay that pulls a feed need not own
+// its topics, so it follows them as a subscriber's relay does.
+type states struct {
+	// Static after construction.
+	node  *cluster.Node
+	relay *relay.Relay
+
+	mu   sync.Mutex
+	pins map[string]int // by topic, how many reads are under way
+}
+
+// A store is the origin.Store of one feed.
+type store struct {
+	*states
+	commit relay.CommitFeed
+}
+
+const (
+	logTimeout    = 5 * time.Second        // for a topic's log to come to this relay
+	commitTimeout = time.Second            // for the feed's own commit to show in it; a partition may have lost it
+	listTimeout   = 500 * time.Millisecond // for a page of topics; a paused relay must not delay a failover
+	topicsPerPage = 2000
+)
+
+// State implements origin.Store.
+func (s *states) State(ctx context.Context, topic, after string) (origin.State, error) {
+	s.pin(topic, +1)
+	defer s.pin(topic, -1) // the log stays here for topics.linger
+	began := time.Now()
+	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
+		ring := s.relay.Topics().CompleteLog(topic)
+		switch waited := time.Since(began); {
+		case ring != nil && (after == "" || hasReached(ring, after) || waited > commitTimeout):
+			return stateOf(ring), nil
+		case waited > logTimeout:
+			return origin.State{}, errors.New("the topic's log has not come to this relay")
+		}
+		select {
+		case <-ctx.Done():
+			return origin.State{}, context.Cause(ctx)
+		case <-time.After(pause):
+		}
+	}
+}
+
+func hasReached(ring *ringbuf.Ring, id string) bool {
+	_, found := ring.Find(id)
+	return found == ringbuf.Known || found == ringbuf.Evicted
+}
+
+// pin counts, because the cluster's pins do not nest.
+func (s *states) pin(topic string, change int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pins[topic] == 0 {
+		s.node.Pin(sse.LogName(topic))
+	}
+	if s.pins[topic] += change; s.pins[topic] == 0 {
+		delete(s.pins, topic)
+		s.node.Unpin(sse.LogName(topic))
+	}
+}
+
+func stateOf(ring *ringbuf.Ring) origin.State {
+	decoder := sse.Decoder{MaxEvent: math.MaxInt32 / 2}
+	decode := func(stored ringbuf.Event) (e sse.Event) {
+		decoder.Feed(stored.Wire)
+		decoder.Next(&e)
+		return e.Clone()
+	}
+	state := origin.State{MaxKeys: ring.Limits().Keys}
+	var at ringbuf.StateCursor
+	for more := true; more; {
+		var page []ringbuf.Event
+		page, more = ring.State(&at, ring.Latest(), 1<<20)
+		for _, stored := range page {
+			state.Events = append(state.Events, decode(stored))
+		}
+	}
+	state.Partial = ring.Partial()
+	state.Log = func(yield func(sse.Event) bool) {
+		for c := ring.Oldest(); ; {
+			if stored, _, ok := ring.Step(&c); !ok || !yield(decode(stored)) {
+				return
+			}
+		}
+	}
+	return state
+}
+
+// A topicsQuery asks another relay for a page of its topics.
+type topicsQuery struct {
+	Prefix string `json:"prefix"`
+	Keyed  bool   `json:"keyed"`
+	After  string `json:"after"`
+}
+
+const topicsQuestion = "feed-topics"
+
+// Topics implements origin.Store. Every topic is at two relays, so one that does not answer hides none.
+func (s *states) Topics(ctx context.Context, prefix string, keyed bool) []string {
+	all := s.relay.Topics().NamesWithPrefix(prefix, keyed)
+	var pages map[string][]string
+	isFull := func(page []string) bool { return len(page) == topicsPerPage }
+	for pages == nil || slices.ContainsFunc(slices.Collect(maps.Values(pages)), isFull) {
+		ctx, cancel := context.WithTimeout(ctx, listTimeout)
+		pages = cluster.Ask[[]string](ctx, s.node, func(relay string) string {
+			q := topicsQuery{Prefix: prefix, Keyed: keyed}
+			if isFull(pages[relay]) {
+				q.After = pages[relay][topicsPerPage-1]
+			} else if pages != nil {
+				return ""
+			}
+			return question(topicsQuestion, q)
+		})
+		cancel()
+		for _, page := range pages {
+			all = append(all, page...)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func (s *states) answerTopics(argument string) any {
+	var q topicsQuery
+	if json.Unmarshal([]byte(argument), &q) != nil {
+		return nil
+	}
+	names := s.relay.Topics().NamesWithPrefix(q.Prefix, q.Keyed)
+	names = slices.DeleteFunc(names, func(name string) bool { return name <= q.After })
+	return names[:min(len(names), topicsPerPage)]
+}
+
+// question returns a question for cluster.Ask, with a JSON argument.
+func question(name string, argument any) string {
+	text, _ := json.Marshal(argument) // only strings and numbers
+	return name + "/" + string(text)
+}
+
+// Restate implements origin.Store.
+func (s store) Restate(ctx context.Context, topic string, events []sse.Event, r origin.Restatement) (int, string, error) {
+	return s.relay.Intake(func(ctx context.Context, topic string, entries []ringbuf.Entry, gap bool) (string, error) {
+		first, last := &entries[0], &entries[len(entries)-1]
+		if r.Snapshot {
+			first.Body = ringbuf.MarkSnapshot(first.Body)
+		} else if len(entries) == len(events) { // none was refused
+			last.Body = ringbuf.MarkComplete(last.Body, r.Keys)
+		}
+		return s.commit(ctx, topic, entries, gap)
+	}).Append(ctx, topic, events)
+}

@@ -1,0 +1,50 @@
+package feeds
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"freshet/cmd/freshet/config"
+	"freshet/origin/sse"
+)
+
+// Warnings describes settings of feeds that are valid, but will not do what they seem to.
+func Warnings(c *config.Config) (warnings []string) {
+	for i, feed := range c.Feeds {
+		if feed.MaxEvent > c.Limits.EventBytes && feed.MaxEvent != sse.DefaultMaxEvent {
+			warnings = append(warnings, fmt.Sprintf(
+				"feeds[%d].max_event is %v, but the relay refuses events above limits.event_bytes (%v): raise that, too",
+				i, feed.MaxEvent, c.Limits.EventBytes))
+		}
+		if sharesKeys(i, c.Feeds) {
+			warnings = append(warnings, fmt.Sprintf(
+				"feeds[%d] polls into the same topic and keys as another feed, so a key that vanishes during a failover is not removed: "+
+					"give each feed's event_key its own prefix", i))
+		}
+	}
+	return warnings
+}
+
+var placeholder = regexp.MustCompile(`\{.*`)
+
+// sharesKeys reports whether a polled feed cannot tell its own keys from another feed's.
+func sharesKeys(i int, feeds []config.Feed) bool {
+	overlap := func(a, b string) bool {
+		fixedA, fixedB := placeholder.ReplaceAllString(a, ""), placeholder.ReplaceAllString(b, "")
+		return a == b || fixedA != a && strings.HasPrefix(fixedB, fixedA) || fixedB != b && strings.HasPrefix(fixedA, fixedB)
+	}
+	polled := feeds[i]
+	for k, other := range feeds {
+		if k == i || polled.Poll == 0 || polled.EventKey == "" || other.EventKey == "" || !overlap(polled.EventKey, other.EventKey) {
+			continue
+		}
+		for _, topic := range polled.AllTopics() {
+			if slices.ContainsFunc(other.AllTopics(), func(t string) bool { return overlap(topic, t) }) {
+				return true
+			}
+		}
+	}
+	return false
+}
