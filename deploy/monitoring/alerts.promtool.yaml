@@ -83,3 +83,32 @@ tests:
             exp_annotations:
               summary: a cannot write to its history.dir, and would forget events in a restart
               runbook: runbook.md#freshethistorynotwritten
+
+  - name: a state loses keys once
+    interval: 1m
+    input_series:
+      - {series: 'freshet_relay_state_losses_total{job="freshet", instance="a", limit="topics.keys"}', values: "0x5 1x60"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: FreshetStateLosesKeys}
+      - eval_time: 8m
+        alertname: FreshetStateLosesKeys
+        exp_alerts:
+          - exp_labels: {severity: warning, job: freshet, instance: a, limit: topics.keys}
+            exp_annotations:
+              summary: a drops current values because of topics.keys
+              runbook: runbook.md#freshetstateloseskeys
+      - {eval_time: 30m, alertname: FreshetStateLosesKeys}
+
+  - name: one rollout of rules completes, and the next misses a relay
+    interval: 1m
+    input_series:
+      - {series: 'freshet_cluster_other_settings{job="freshet", instance="a"}', values: "1x9 0x9 1x60"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: FreshetSettingsDiffer}
+      - eval_time: 36m
+        alertname: FreshetSettingsDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, job: freshet}
+            exp_annotations:
+              summary: The relays of freshet disagree on topic rules or other shared settings
+              runbook: runbook.md#freshetsettingsdiffer

@@ -99,3 +99,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its history.dir, and would forget events in a restart"
           runbook: runbook.md#freshethistorynotwritten
+
+      - alert: FreshetStateLosesKeys
+        expr: increase(freshet_relay_state_losses_total[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} drops current values because of {{ $labels.limit }}"
+          runbook: runbook.md#freshetstateloseskeys
+
+      - alert: FreshetSettingsDiffer
+        expr: max by (job) (freshet_cluster_other_settings) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The relays of {{ $labels.job }} disagree on topic rules or other shared settings"
+          runbook: runbook.md#freshetsettingsdiffer

@@ -79,6 +79,19 @@ var allFaults = []fault{
 	{"freshet-forgetful", []string{"FreshetHistoryNotWritten"}, func(s *scene) []string {
 		return []string{s.relay("-set", "history.dir=/sys/freshet").URL("admin")} // where not even root may write
 	}},
+	{"freshet-partial", []string{"FreshetStateLosesKeys"}, func(s *scene) []string {
+		relay := s.relay("-set", "topics.keys=1")
+		s.every(200*time.Millisecond, func() {
+			s.publish(relay, "quotes?key=a")
+			s.publish(relay, "quotes?key=b")
+		})
+		return []string{relay.URL("admin")}
+	}},
+	{"freshet-disagreeing", []string{"FreshetSettingsDiffer"}, func(s *scene) []string {
+		one := s.member("one", "")
+		s.member("other", one.URL("gossip"), "-set", "topics.rules=[{match: chat/*, age: 30d}]")
+		return []string{one.URL("admin")}
+	}},
 	{"freshet-old", []string{"FreshetCertificateExpires"}, func(s *scene) []string {
 		pem := stage.Certificate(s.t, 72*time.Hour)
 		return []string{s.relay("-public", "127.0.0.1:0", "-set", "tls.cert="+pem, "-set", "tls.key="+pem).URL("admin")}
