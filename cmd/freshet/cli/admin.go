@@ -16,8 +16,7 @@ import (
 )
 
 // AdminHelp is for the help pages of commands that have an Admin.
-const AdminHelp = `Asks a relay's admin listener, which is at -admin, or FRESHET_ADMIN, or listen.admin of the
-configuration (-config, FRESHET_CONFIG, FRESHET_LISTEN_ADMIN), or ` + defaultAdmin + `.`
+const AdminHelp = `Asks a relay's admin listener, which is at -admin, or FRESHET_ADMIN, or ` + defaultAdmin + `.`
 
 const defaultAdmin = "http://127.0.0.1:8081"
 
@@ -28,7 +27,7 @@ type Admin struct{ url, file string }
 func DefineAdmin(flags *flag.FlagSet) *Admin {
 	a := &Admin{}
 	flags.StringVar(&a.url, "admin", "", "the `URL` of a relay's admin listener (or FRESHET_ADMIN; default "+defaultAdmin+")")
-	flags.StringVar(&a.file, "config", "", "take that address from the relay's configuration `FILE` (or FRESHET_CONFIG)")
+	flags.StringVar(&a.file, "config", "", "without -admin, use listen.admin of this configuration `FILE` (or FRESHET_CONFIG)")
 	return a
 }
 

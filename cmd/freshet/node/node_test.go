@@ -23,7 +23,7 @@ func TestRelayConfigIsComplete(t *testing.T) {
 	c.DrainDelay = time.Second
 	c.Log.Requests = 1
 	c.Publish.Tokens = []config.Token{{Token: "a"}}
-	c.Access = config.Access{Public: []string{"a"}, Secret: "a", Keys: "a", Issuer: "a", Audience: "a", Cookie: "a", Query: true, Ask: "a"}
+	c.Access = config.Access{Public: []string{"a"}, Secret: "a", Keys: "a", Issuer: "a", Audience: "a", Cookie: "a", Query: true, Ask: "a", Claim: "a", Read: []string{"a"}}
 	c.Dev = true
 	c.Compress.Except = []string{"c"}
 	c.Listen.AdminHosts = []string{"b"}
