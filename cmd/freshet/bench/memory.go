@@ -18,6 +18,8 @@ type memory struct {
 	heap     int64  // after a garbage collection, with stacks
 	gzip     int64  // the part of the heap that compress.memory limits
 	refused  uint64 // events that were not compressed because of that limit
+	writes   uint64 // to sockets, so far
+	at       time.Time
 }
 
 // memory measures the relay's process, and asks its admin listener, if the load has them.
@@ -35,6 +37,7 @@ func (r *run) memory(ctx context.Context) (m memory, err error) {
 	m.heap = int64(metrics["go_memstats_heap_alloc_bytes"] + metrics["go_memstats_stack_inuse_bytes"])
 	m.gzip = int64(metrics["freshet_relay_gzip_memory_bytes"])
 	m.refused = uint64(metrics["freshet_relay_gzip_refused_total"])
+	m.writes, m.at = uint64(metrics["freshet_relay_writes_total"]), time.Now()
 	return m, err
 }
 

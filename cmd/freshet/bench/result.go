@@ -54,8 +54,10 @@ type Result struct {
 	Beside *Result `json:"beside,omitempty"` // for the subscriber of another topic
 
 	load           Load
-	measured       uint64  // deliveries in the measured phase
-	busyConnection float64 // memory of a connection after the last event
+	measured       uint64        // deliveries in the measured phase
+	busyConnection float64       // memory of a connection after the last event
+	writes         float64       // to the socket of a subscriber, while events were published
+	writing        time.Duration // how long that took
 }
 
 // result returns the counts since the run began.
@@ -85,6 +87,7 @@ func (r *Result) setMemory(empty, idle, after memory) {
 		r.busyConnection = float64(after.resident-empty.resident) / float64(r.Connections)
 	}
 	r.HeapPerSubscriber = float64(idle.heap-empty.heap) / float64(r.Subscribers)
+	r.writes, r.writing = float64(after.writes-idle.writes)/float64(r.Subscribers), after.at.Sub(idle.at)
 	r.HeapOfEvents = after.heap - idle.heap
 	r.GzipMemory, r.GzipRefused = after.gzip, after.refused
 }

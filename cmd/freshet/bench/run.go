@@ -72,6 +72,9 @@ func (r *run) close() {
 
 // live measures how subscribers get new events.
 func (r *run) live(ctx context.Context) (*Result, error) {
+	if err := r.publishQuietKeys(); err != nil {
+		return nil, err
+	}
 	empty, err := r.memory(ctx)
 	if err != nil {
 		return nil, err
@@ -209,6 +212,9 @@ func (r *run) countKinds() (kinds [streamKinds]counts) {
 // expected returns how many deliveries the published events should cause.
 func (r *run) expected() (deliveries uint64) {
 	streams := r.Connections * r.Streams
+	if r.watch.keys > 0 {
+		return r.expectedMatches(streams)
+	}
 	for topic, sent := range r.publisher.sent {
 		subscribers := (streams + r.Topics - 1 - topic) / r.Topics // stream i has topic i%Topics
 		if r.Together {

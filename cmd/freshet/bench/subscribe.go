@@ -131,6 +131,9 @@ func (r *run) newSubscriber(stream int) (*subscriber, *http.Request) {
 		query.Set("every", r.Every)
 	}
 	s := &subscriber{next: 1, paced: r.Every != ""}
+	if r.watch.keys > 0 {
+		query.Set("keys", r.filter(stream, s))
+	}
 	if r.Together {
 		target.Path = "/events"
 		query["topic"] = r.topics

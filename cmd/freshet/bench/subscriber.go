@@ -16,6 +16,7 @@ type subscriber struct {
 	opened  bool        // the first block has come
 	paced   bool        // the relay can skip events that are not the newest
 	all     []uint64    // numbers of the next events, if the stream has several topics
+	others  uint64      // events of other keys between two that pass its filter
 }
 
 var (
@@ -77,15 +78,17 @@ func (s *subscriber) block(block []byte, now time.Time, c *counts) {
 		c.foreign++
 	case number < *next:
 		c.doubled++
+	case s.others > 0 && (number-*next)%(s.others+1) != 0:
+		c.foreign++
 	default:
-		if left := number - *next; s.paced {
+		if left := (number - *next) / (s.others + 1); s.paced {
 			c.delivered += left
 		} else {
 			c.lost += left
 		}
 		c.delivered++
 		c.latency.record(now.Sub(time.Unix(0, due)))
-		*next = number + 1
+		*next = number + 1 + s.others
 	}
 }
 

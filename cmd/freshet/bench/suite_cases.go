@@ -39,6 +39,11 @@ var suiteCases = []suiteCase{
 	{name: fullPace, load: Load{Connections: 10_000, Rate: 5, Keys: 1, Duration: 10 * time.Second}, judge: delivered},
 	{name: fullPace + ", every=1s", load: Load{Connections: 10_000, Rate: 5, Keys: 1, Every: "1s", Duration: 10 * time.Second}, judge: paced},
 
+	{name: unfiltered, load: Load{Connections: 2000, Topics: 100, Keys: 50, Rate: 2000, Idle: idleTime}, settings: watchSettings, judge: delivered},
+	{name: filtered, load: watching(Load{Connections: 2000, Idle: idleTime}, 0), settings: watchSettings, judge: filterCost(1.3, 2)},
+	{name: "watchlist: 2,000 TLS viewers of 50 keys of 50,000, as many matches", load: watching(Load{Connections: 2000}, 45_000), settings: watchSettings, judge: cpuAgainst(filtered, 1.2)},
+	{name: "watchlist: 10,000 TLS viewers of 50 keys of 5,000, every=1s", load: watching(Load{Connections: 10_000, Every: "1s"}, 0), settings: watchSettings, judge: writeASecond},
+
 	{name: idleConnections, load: idle(Load{Connections: 10_000}), judge: memoryAtMost(10)},
 	{name: idleStreams, load: idle(Load{Connections: 100, Streams: 1000}), judge: memoryAtMost(0.4)},
 	{name: "1,000,000 idle streams", load: idle(Load{Connections: 1000, Streams: 1000, Burst: 1}), judge: memoryAtMost(0.4)},
