@@ -9,6 +9,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/url"
@@ -21,26 +22,41 @@ import (
 
 var tailCommand = &cli.Command{
 	Name:    "tail",
-	Args:    "TOPIC",
-	Summary: "follow a topic",
+	Args:    "TOPIC...",
+	Summary: "follow topics",
 	Details: `Prints each event on a line: its id, its type and its data, separated by tabs. Further lines of
 data are indented below. When the connection is lost, it comes back as a browser does, with the
 last id it saw, and gets all events that the relay still has. If some are missing, it says so on
-standard error. It ends when the topic does.`,
+standard error. It ends when all of its topics have ended.
+
+With several topics, each line begins with the topic. On a terminal, control characters are shown
+as escapes such as \u001b; a pipe or a file gets them unchanged.
+
+  freshet tail -from state -keys 'AAPL,fx/*' quotes
+  freshet tail scores/match-42 news`,
 	Define: defineTail,
 }
 
 func defineTail(flags *flag.FlagSet) cli.Action {
 	relay := cli.DefineRelay(flags)
-	from := flags.String("from", "", "where to begin: `live` (the default), oldest, -N for the last N, or a time like 2026-11-21T15:00:00Z")
+	from := flags.String("from", "", "where to begin: `live` (the default), state, oldest, start, -N for the last N, an age like -5m, or a time like 2026-11-21T15:00:00Z")
 	after := flags.String("after", "", "begin after the event with this `ID`")
+	query := url.Values{}
+	flags.Func("keys", "only events with these `KEYS`, comma-separated; a trailing * makes a prefix", func(list string) error {
+		query.Add("keys", list)
+		return nil
+	})
 	count := flags.Int("n", 0, "stop after `N` events")
 	asJSON := flags.Bool("json", false, "print each event as a line of JSON")
 	idle := flags.Duration("idle", time.Minute, "cut a connection that is silent for so long")
 	return func(ctx context.Context, t *cli.Terminal, args []string) error {
-		topic, err := cli.OnlyTopic(args)
-		if err != nil {
-			return err
+		var topics []string
+		for len(args) > 0 || len(topics) == 0 {
+			topic, rest, err := cli.Topic(args)
+			if err != nil {
+				return err
+			}
+			topics, args = append(topics, topic), rest
 		}
 		relays, err := relay.URLs(t)
 		if err != nil {
@@ -58,14 +74,17 @@ func defineTail(flags *flag.FlagSet) cli.Action {
 		}
 		defer client.CloseIdleConnections()
 
-		follow := newSubscription(client, relays[0]+"/events/"+sse.EscapeTopic(topic))
+		follow := newSubscription(client, relays[0]+"/events/"+sse.EscapeTopic(topics[0]))
+		if follow.query = query; len(topics) > 1 {
+			follow.url, query["topic"] = relays[0]+"/events", topics
+		}
 		follow.from, follow.lastID, follow.idle, follow.token = *from, *after, *idle, relay.Token(t)
-		printer := &eventPrinter{out: bufio.NewWriter(t.Stdout), json: *asJSON, left: *count}
+		printer := &eventPrinter{out: bufio.NewWriter(t.Stdout), json: *asJSON, left: *count, topics: topics, terminal: isDevice(t.Stdout)}
 		follow.event = func(e sse.Event) error {
-			switch e.Type {
-			case sse.TypeGap:
-				t.Say("%s", gapText(e.Data))
-			case sse.TypeAuth:
+			if text := printer.notice(e); text != "" {
+				t.Say("%s", text)
+			}
+			if e.Type == sse.TypeAuth {
 				var login struct{ Reason string }
 				if json.Unmarshal(e.Data, &login) == nil && login.Reason == "expired" {
 					return errors.New("the token has expired, or there is none: set one with -token")
@@ -74,7 +93,7 @@ func defineTail(flags *flag.FlagSet) cli.Action {
 			return printer.print(e)
 		}
 		follow.lost = func(err error, wait time.Duration) {
-			t.Say("%v; again in %v", err, wait.Round(10*time.Millisecond))
+			t.Say("%s; again in %v", printable(err.Error()), wait.Round(10*time.Millisecond))
 		}
 		switch err := follow.run(ctx); {
 		case errors.Is(err, errEnded):
@@ -88,82 +107,22 @@ func defineTail(flags *flag.FlagSet) cli.Action {
 	}
 }
 
-// errEnough says that as many events were printed as -n asks for.
-var errEnough = errors.New("enough")
-
-// An eventPrinter writes events to standard output.
-type eventPrinter struct {
-	out  *bufio.Writer
-	json bool
-	left int // events to print yet; 0 at the start: no bound
-}
-
-// print writes one event, unless it is a control event.
-func (p *eventPrinter) print(e sse.Event) error {
-	if e.Control() {
-		return nil
-	}
-	if e.Type == "" {
-		e.Type = "message" // as a page sees it
-	}
-	if p.json {
-		encoder := json.NewEncoder(p.out) // one line each
-		encoder.SetEscapeHTML(false)
-		_ = encoder.Encode(struct {
-			ID   string `json:"id"`
-			Type string `json:"event"`
-			Key  string `json:"key,omitempty"`
-			Data string `json:"data"`
-		}{e.ID, e.Type, e.Key, string(e.Data)}) // Flush returns its error
-	} else {
-		fmt.Fprintf(p.out, "%s\t%s\t%s\n", e.ID, e.Type, strings.ReplaceAll(string(e.Data), "\n", "\n\t\t"))
-	}
-	if err := p.out.Flush(); err != nil {
-		return fmt.Errorf("standard output: %w", err)
-	}
-	if p.left > 0 {
-		if p.left--; p.left == 0 {
-			return errEnough
-		}
-	}
-	return nil
-}
-
-// gapText says in words what a gap event does.
-func gapText(data []byte) string {
-	var gap struct {
-		LastEventID string `json:"last_event_id"`
-		OldestID    string `json:"oldest_id"`
-		Reason      string `json:"reason"`
-	}
-	if json.Unmarshal(data, &gap) != nil || gap.Reason == "" {
-		return "gap: events are missing here"
-	}
-	text := "gap (" + gap.Reason + "): events are missing"
-	if gap.LastEventID != "" {
-		text += " after " + gap.LastEventID
-	}
-	if gap.OldestID != "" {
-		text += ", going on from " + gap.OldestID
-	}
-	return text
-}
-
 // Bounds of the wait before a reconnect.
 const (
 	firstRetry = 2 * time.Second // until the relay names a time
 	maxRetry   = time.Minute
 )
 
-// A subscription follows one topic over any number of connections, as a browser's EventSource does: after the time that the
+// A subscription follows topics over any number of connections, as a browser's EventSource does: after the time that the
 // relay named, it comes back with the last id it saw. Unlike a browser it also comes back after a 503, and it cuts a
 // connection that is silent for longer than a relay's heartbeat allows.
 type subscription struct {
 	// Static after construction.
 	client *http.Client
-	url    string // of the topic, without a query
-	token  string // sent as bearer token; "" = none
-	from   string // where to start; "" = the relay's default
+	url    string     // of the topic, without a query
+	query  url.Values // keys, and the topics if there are several
+	token  string     // sent as bearer token; "" = none
+	from   string     // where to start; "" = the relay's default
 	idle   time.Duration
 	event  func(sse.Event) error      // called with each event; an error ends the subscription
 	lost   func(error, time.Duration) // called with each connection's end and the wait before the next
@@ -235,6 +194,7 @@ func (s *subscription) connect(ctx context.Context) error {
 	stream := sse.NewReader(&watchedReader{src: response.Body, heard: func() { silence.Reset(s.idle) }})
 	stream.MaxEvent = maxEvent
 	stream.Reset(s.lastID)
+	open := max(1, len(s.query["topic"])) // each connection reports the topics that have ended
 	for {
 		var event sse.Event
 		err := stream.Read(&event)
@@ -247,7 +207,9 @@ func (s *subscription) connect(ctx context.Context) error {
 		}
 		s.failures = 0
 		if event.Type == sse.TypeEnd {
-			return finalError{errEnded}
+			if open--; open == 0 {
+				return finalError{errEnded}
+			}
 		}
 		if err := s.event(event); err != nil {
 			return finalError{err}
@@ -257,9 +219,13 @@ func (s *subscription) connect(ctx context.Context) error {
 
 // request asks for what comes after the last event, or first for where to begin.
 func (s *subscription) request(ctx context.Context) *http.Request {
-	address := s.url
-	if s.from != "" && s.lastID == "" {
-		address += "?" + url.Values{"from": {s.from}}.Encode()
+	address, query := s.url, url.Values{}
+	maps.Copy(query, s.query)
+	if s.from != "" && (s.lastID == "" || query.Has("topic")) { // an id may not cover all topics
+		query.Set("from", s.from)
+	}
+	if len(query) > 0 {
+		address += "?" + query.Encode()
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
@@ -298,7 +264,9 @@ func checkStream(response *http.Response) error {
 	return refusal(cmp.Or(problem.Detail, problem.Title, response.Status))
 }
 
-func refusal(reason string) error { return finalError{errors.New("the relay refuses: " + reason)} }
+func refusal(reason string) error {
+	return finalError{errors.New("the relay refuses: " + printable(reason))}
+}
 
 // reasonOf returns why ctx was cancelled, if it was, and otherwise err in plain words.
 func reasonOf(ctx context.Context, err error) error {

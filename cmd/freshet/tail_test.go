@@ -246,3 +246,20 @@ func TestSubscriptionStopsWithItsContext(t *testing.T) {
 		}
 	})
 }
+
+func TestTailPassesNoEscapesToATerminal(t *testing.T) {
+	e := sse.Event{ID: "1\u009b", Type: "\x1b[2J", Data: []byte("\x1b]0;ü\a\x9b\x7f\n\u202eb")}
+	for terminal, want := range map[bool]string{
+		true:  `1\u009b` + "\t" + `\u001b[2J` + "\t" + `\u001b]0;ü\u0007` + "\ufffd" + `\u007f` + "\n\t\t" + `\u202eb` + "\n",
+		false: "1\u009b\t\x1b[2J\t\x1b]0;ü\a\x9b\x7f\n\t\t\u202eb\n",
+	} {
+		var out strings.Builder
+		p := &eventPrinter{out: bufio.NewWriter(&out), terminal: terminal}
+		if err := p.print(e); err != nil || out.String() != want {
+			t.Errorf("terminal %v: %q (%v), want %q", terminal, out.String(), err, want)
+		}
+		if text := p.notice(sse.Event{Type: sse.TypeGap, Data: []byte(`{"reason":"origin","oldest_id":"\u001b"}`)}); !strings.HasSuffix(text, `\u001b`) {
+			t.Errorf("the gap is reported as %q", text)
+		}
+	}
+}
