@@ -117,6 +117,9 @@ func (r *reader) readLog(b *batch) readResult {
 	}
 	for i := range events {
 		e := &events[i]
+		if r.catchup != nil { // it may have ended among events that are not selected
+			r.advance(ringbuf.CursorAfter(e.At.Seq - 1))
+		}
 		switch {
 		case r.hasSeen(e) || beat.supersedes(e.At.Seq):
 		case s.is(quiet) && ringbuf.IsControl(e.Body):
