@@ -367,13 +367,15 @@ func FuzzPublishStream(f *testing.F) {
 	f.Add([]byte("data: 1\n\nevent: x\nid: 7\ndata: 2\ndata\n\n"), uint8(3))
 	f.Add([]byte("\ufeffdata:1\r\rdata:2\r\n\r\n:\n\nid\n\nevent: freshet.gap\ndata: x\n\n"), uint8(1))
 	f.Add([]byte("data: \xff\nkey: k\ntopic: t\nid: a\x00b\n\n"), uint8(200))
+	f.Add([]byte("data: 1\n\ntopic: other\ndata: 2\n\n"), uint8(5))
+	f.Add([]byte("\ufeff{}\ndata: 1\n\n"), uint8(0))
 	f.Fuzz(func(t *testing.T, body []byte, chunk uint8) {
 		r := newWithLogs(t, Config{Limits: Limits{EventBytes: 512}, Topics: Topics{Bytes: 4096}})
 		var want []sse.Event
 		d := sse.Decoder{MaxEvent: 512}
 		d.Feed(body)
 		for e := (sse.Event{}); d.Next(&e); {
-			if validate(e) != nil {
+			if validate(e) != nil || e.Topic != "" && e.Topic != "t" || new(formatCheck).chunk(body) != nil {
 				break
 			}
 			if _, _, err := r.encode(nil, e); err != nil {

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"bytes"
 	"io"
 	"mime"
 	"net/http"
@@ -58,7 +57,9 @@ func (f *formatCheck) chunk(p []byte) *Problem {
 	if f.begun {
 		return nil
 	}
-	p = bytes.TrimLeft(p, " \t\r\n"+charset.BOM)
+	for len(p) > 0 && strings.IndexByte(" \t\r\n"+charset.BOM, p[0]) >= 0 { // a chunk may end within the mark
+		p = p[1:]
+	}
 	if f.begun = len(p) > 0; f.begun && (p[0] == '{' || p[0] == '[') {
 		return notEventStream()
 	}
