@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 )
 
 // Verify reads a folder as Load does, but takes no lock and changes nothing. A relay may be
@@ -139,10 +140,27 @@ func (j *Journal) openAll() error {
 		return err
 	}
 	same := func(a, b *file) bool { return slices.Equal(a.paths(), b.paths()) }
-	if !slices.EqualFunc(j.files, now.files, same) || j.manifestDamaged != now.manifestDamaged {
+	if !slices.EqualFunc(j.files, now.files, same) || j.manifestDamaged != now.manifestDamaged ||
+		j.manifest == nil && j.midWrite() {
 		return fmt.Errorf("the files in %s keep changing: try again", j.folder)
 	}
 	return nil
+}
+
+// midWrite reports whether the snapshot ends inside a record that is still being written. Without
+// a manifest, only the file's growth tells that from a truncated record.
+func (j *Journal) midWrite() bool {
+	f, end := j.files[len(j.files)-1], 0
+	b, _ := j.readFile(f.path, nil) // the scan reports errors
+	for at := range frames(b, f.mark) {
+		end = at.end
+	}
+	if end == len(b) {
+		return false
+	}
+	time.Sleep(500 * time.Millisecond)
+	info, err := j.snapshot[f.path].Stat()
+	return err == nil && info.Size() > int64(len(b))
 }
 
 func (j *Journal) closeSnapshot() {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func must(t testing.TB, err error) {
@@ -162,6 +164,19 @@ func TestSlowBackup(t *testing.T) {
 	if err := Backup(t.Context(), j.folder, target); err == nil {
 		t.Error("a backup has replaced another")
 	}
+}
+
+// A release without side files is in the middle of a write.
+func TestVerifyDuringWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		folder, f, r := t.TempDir(), &file{number: 1, mark: mark{1}}, record("a", Whole, "1")
+		path, frame := filepath.Join(folder, f.name()), appendFrame(nil, f.mark, &r)
+		must(t, writeAt(path, frame[:headSize], 0, false))
+		time.AfterFunc(time.Millisecond, func() { _ = writeAt(path, frame, 0, false) })
+		if found, report := verify(t, folder); found["a"] != "1+;" || len(report.DamagedFiles) > 0 {
+			t.Errorf("found %v, report %+v", found, report)
+		}
+	})
 }
 
 // The fuzzer's bytes get valid frames, so that they reach the parsers behind the checksums.
