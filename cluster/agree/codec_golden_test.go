@@ -3,6 +3,7 @@ package agree
 import (
 	"encoding/hex"
 	"encoding/json"
+	"flag"
 	"os"
 	"reflect"
 	"strings"
@@ -64,6 +65,33 @@ func TestGoldenProtocol1(t *testing.T) {
 			if _, err := ParseMessage(b, 0); err != nil || b[0] > lastProtocol1Kind {
 				t.Errorf("%T goes to an outdated relay as %x: %v", m, b, err)
 			}
+		}
+	}
+}
+
+var updateGolden = flag.Bool("golden.update", false, "rewrite testdata/protocol2.jsonl")
+
+// The file has every message with optional fields, and every later kind. Adding a field leaves this
+// test green; run it with -golden.update then. If it fails, a tag has changed its meaning.
+func TestGoldenProtocol2(t *testing.T) {
+	const path = "testdata/protocol2.jsonl"
+	if *updateGolden {
+		var text []byte
+		for _, m := range everyMessage() {
+			if b := AppendMessage(nil, m); b[0] > lastProtocol1Kind {
+				fields, _ := json.Marshal(m)
+				line, _ := json.Marshal(goldenMessage{reflect.TypeOf(m).Name(), fields, hex.EncodeToString(b)})
+				text = append(append(text, line...), '\n')
+			}
+		}
+		if err := os.WriteFile(path, text, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	seen := checkGolden(t, path, Protocol2)
+	for what, kind := range kinds {
+		if kind > lastProtocol1Kind && !seen[kind] {
+			t.Errorf("%v has no golden bytes: run this test with -golden.update", what)
 		}
 	}
 }
