@@ -51,7 +51,7 @@ groups:
           runbook: runbook.md#fresheteventslate
 
       - alert: FreshetFeedDown
-        expr: freshet_feeds_pulled + freshet_feed_topics_pulled > freshet_origin_open_streams
+        expr: freshet_feeds_pulled + freshet_feed_topics_pulled > freshet_origin_open_streams or freshet_feed_outages > 0 or freshet_feeds_unconfigured > 0
         for: 5m
         labels: {severity: critical}
         annotations:
