@@ -25,7 +25,7 @@ var mayImport = map[string][]string{
 	"freshet/relay/netloop":            {"freshet/relay/internal/...", "freshet/relay/push", "freshet/relay/h2", "freshet/relay/clients", "github.com/prometheus/...", "golang.org/x/net/http2/...", "golang.org/x/net/http/httpguts", "golang.org/x/sys/unix"},
 	"freshet/relay/clients":            {"github.com/pires/go-proxyproto"},
 	"freshet/relay/h3":                 {"freshet/relay/internal/...", "freshet/relay/push", "freshet/relay/clients", "github.com/prometheus/...", "github.com/quic-go/...", "golang.org/x/net/http/httpguts", "golang.org/x/sys/unix"},
-	"freshet/relay/internal/fanout":    {"freshet/relay/internal/eventloop", "github.com/google/btree"},
+	"freshet/relay/internal/fanout":    {"freshet/relay/internal/eventloop", "freshet/ringbuf", "github.com/google/btree"},
 	"freshet/relay/internal/websocket": {"freshet/relay/internal/...", "freshet/relay/push", "freshet/relay/topic", "github.com/gobwas/ws", "golang.org/x/net/http/httpguts"},
 	"freshet/relay/h2":                 {"golang.org/x/net/http2/...", "golang.org/x/net/http/httpguts"},
 	"freshet/origin":                   {"freshet/origin/internal/...", "freshet/ringbuf", "freshet/origin/batch", "freshet/origin/sse", "golang.org/x/net/...", "github.com/prometheus/...", "github.com/klauspost/compress/..."},

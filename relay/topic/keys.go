@@ -109,13 +109,6 @@ func filterOf(keys *ringbuf.KeySet) *ringbuf.KeyFilter {
 	return keys.Filter()
 }
 
-func wakeFilterOf(keys *ringbuf.KeySet) *fanout.Filter {
-	if keys == nil {
-		return nil
-	}
-	return fanout.NewFilter(slices.Collect(keys.Keys()), slices.Collect(keys.Prefixes()))
-}
-
 // WakeFilter tells the engine which keys wake the stream; nil = every event.
 func (s *Stream) WakeFilter() *fanout.Filter { return s.wakeFilter }
 
@@ -126,7 +119,7 @@ func (s *Stream) SetKeys(keys *ringbuf.KeySet) error {
 	if err := s.charge.resize(keys, len(s.readers)); err != nil {
 		return err
 	}
-	s.wakeFilter = wakeFilterOf(keys)
+	s.wakeFilter = fanout.FilterFor(keys)
 	for i := range s.readers {
 		if r := &s.readers[i]; r.sub != nil {
 			r.replaceFilter(filterOf(keys))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"freshet/relay/clients"
+	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 	"freshet/ringbuf"
 )
@@ -190,7 +191,7 @@ func (sub *Subscription) Stream(holder *clients.Holder, encoder Encoder) *Stream
 
 func (sub *Subscription) begin(s *Stream, holder *clients.Holder, encoder Encoder) {
 	s.set, s.holder, s.encoder = sub.set, holder, encoder
-	s.charge, s.wakeFilter = sub.charge, wakeFilterOf(sub.keys)
+	s.charge, s.wakeFilter = sub.charge, fanout.FilterFor(sub.keys)
 	sub.enter(&s.merge, holder, s.plain)
 	for i := range s.readers {
 		if r := &s.readers[i]; r.sub != nil && sub.every > 0 {

@@ -4,13 +4,14 @@ import (
 	"hash/maphash"
 	"iter"
 	"math/bits"
-	"slices"
+
+	"freshet/ringbuf"
 )
 
-// A Filter selects the keys that wake a stream. It is immutable. It holds only hashes, so now and
-// then it matches a key that it was not given.
+// A Filter selects the keys that wake a stream. It is immutable. Engines index it by
+// hashes, so now and then another key wakes the stream, too.
 type Filter struct {
-	hashes   []uint32 // sorted
+	keys     *ringbuf.KeySet
 	prefixes lengthSet
 }
 
@@ -27,18 +28,31 @@ var keySeed, prefixSeed = maphash.MakeSeed(), maphash.MakeSeed()
 
 // NewFilter returns a filter that matches these keys, and all keys with one of these prefixes.
 func NewFilter(keys, prefixes []string) *Filter {
-	f := &Filter{hashes: append(make([]uint32, 0, 1+len(keys)+len(prefixes)), wakeAll)}
-	for _, key := range keys {
-		f.hashes = append(f.hashes, uint32(maphash.String(keySeed, key)))
+	return FilterFor(ringbuf.NewKeySet(keys, prefixes))
+}
+
+// FilterFor returns a filter that shares the memory of a set; nil if that is nil.
+func FilterFor(keys *ringbuf.KeySet) *Filter {
+	if keys == nil {
+		return nil
 	}
-	for _, prefix := range prefixes {
-		prefix = prefix[:min(len(prefix), maxPrefix)]
-		f.hashes = append(f.hashes, uint32(maphash.String(prefixSeed, prefix)))
-		f.prefixes |= 1 << len(prefix)
+	f := &Filter{keys: keys}
+	for prefix := range keys.Prefixes() {
+		f.prefixes |= 1 << min(len(prefix), maxPrefix)
 	}
-	slices.Sort(f.hashes)
-	f.hashes = slices.Compact(f.hashes)
 	return f
+}
+
+// hashes returns the hashes under which the filter is listed. They may repeat.
+func (f *Filter) hashes() []uint32 {
+	hashes := append(make([]uint32, 0, 1+f.keys.Len()), wakeAll)
+	for key := range f.keys.Keys() {
+		hashes = append(hashes, uint32(maphash.String(keySeed, key)))
+	}
+	for prefix := range f.keys.Prefixes() {
+		hashes = append(hashes, uint32(maphash.String(prefixSeed, prefix[:min(len(prefix), maxPrefix)])))
+	}
+	return hashes
 }
 
 // FilterOf returns the filter of a push.Body, or nil if every event wakes it.
@@ -51,16 +65,7 @@ func FilterOf(body any) *Filter {
 
 // Matches reports whether an event with that key wakes the stream. A nil filter matches all events.
 func (f *Filter) Matches(key []byte) bool {
-	if f == nil {
-		return true
-	}
-	var buffer [8]uint32
-	for _, hash := range appendHashes(buffer[:0], key, f.prefixes) {
-		if _, found := slices.BinarySearch(f.hashes, hash); found {
-			return true
-		}
-	}
-	return false
+	return f == nil || f.keys.Has(key)
 }
 
 // appendHashes appends the hashes under which filters may list key.

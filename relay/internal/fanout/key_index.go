@@ -3,8 +3,6 @@ package fanout
 import (
 	"slices"
 	"sync"
-
-	"github.com/google/btree"
 )
 
 // maxNoted bounds the hashes that wait for a walk. Beyond it, all streams are woken.
@@ -12,7 +10,7 @@ const maxNoted = 8192
 
 // A keyIndex finds the filtered streams of a Part by key.
 //
-// It is an ordered set of (hash, watcher) pairs. A pair takes about 14 bytes whether its key has
+// It is an ordered set of (hash, watcher) pairs. A pair takes about 9 bytes whether its key has
 // one watcher or a million, and a walk can resume at any pair after the set has changed.
 type keyIndex[S any] struct {
 	mu       sync.Mutex
@@ -20,7 +18,7 @@ type keyIndex[S any] struct {
 	prefixes lengthSet // guarded by mu: of all filters
 
 	// Owned by the loop.
-	pairs       *btree.BTreeG[uint64]
+	pairs       pairSet
 	watchers    []watcher[S]
 	free        []uint32    // unused indices of watchers
 	prefixUsers map[int]int // number of filters by prefix length
@@ -38,12 +36,8 @@ type watcher[S any] struct {
 }
 
 func newKeyIndex[S any]() *keyIndex[S] {
-	const degree = 32
-	return &keyIndex[S]{pairs: btree.NewWithFreeListG(degree, btree.Less[uint64](), freeNodes)}
+	return &keyIndex[S]{pairs: newPairSet()}
 }
-
-// freeNodes is shared, because a list for each tree would outweigh a small index.
-var freeNodes = btree.NewFreeListG[uint64](btree.DefaultFreeListSize)
 
 func pair(hash, watcher uint32) uint64 { return uint64(hash)<<32 | uint64(watcher) }
 
@@ -74,8 +68,8 @@ func (x *keyIndex[S]) add(g *Group[S], filter *Filter) uint32 {
 		x.watchers = append(x.watchers, watcher[S]{})
 	}
 	x.watchers[i] = watcher[S]{g, filter, x.round}
-	for _, hash := range filter.hashes {
-		x.pairs.ReplaceOrInsert(pair(hash, i))
+	for _, hash := range filter.hashes() {
+		x.pairs.add(pair(hash, i))
 	}
 	x.countPrefixes(filter, +1)
 	return i
@@ -83,13 +77,13 @@ func (x *keyIndex[S]) add(g *Group[S], filter *Filter) uint32 {
 
 func (x *keyIndex[S]) remove(i uint32) (empty bool) {
 	filter := x.watchers[i].filter
-	for _, hash := range filter.hashes {
-		x.pairs.Delete(pair(hash, i))
+	for _, hash := range filter.hashes() {
+		x.pairs.remove(pair(hash, i))
 	}
 	x.countPrefixes(filter, -1)
 	x.watchers[i] = watcher[S]{}
 	x.free = append(x.free, i)
-	return x.pairs.Len() == 0
+	return x.pairs.isEmpty()
 }
 
 func (x *keyIndex[S]) countPrefixes(filter *Filter, delta int) {
@@ -118,7 +112,7 @@ func (x *keyIndex[S]) walk(budget int) (steps int) {
 	for ; len(x.batch) > 0 && steps < budget; steps++ {
 		last := len(x.batch) - 1
 		hash, finished := x.batch[last], true
-		x.pairs.AscendGreaterOrEqual(pair(hash, x.resume), func(found uint64) bool {
+		x.pairs.ascend(pair(hash, x.resume), func(found uint64) bool {
 			if uint32(found>>32) != hash {
 				return false
 			}
