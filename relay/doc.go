@@ -1,7 +1,9 @@
 // Package relay is the HTTP contract of freshet: requests, answers, and limits.
 //
-//	GET  ─▶ access ─▶ arrival ─▶ topic.Set: join ─▶ stream ─▶ push.Engine, which sends it
+//	GET  ─▶ access ─▶ arrival ─▶ topic.Subscription ─▶ stream or page ─▶ push.Engine, which sends it
 //	POST ─▶ access ─▶ check and encode ─▶ Logs: commit ─▶ the topic's log ─▶ streams
+//
+// The files named subscribe*, publish* and admin* hold those three parts; the others are shared.
 //
 // Package topic has the topics and their streams. Engines (package push) serve the listeners: netloop for TCP, h3 for
 // HTTP/3, and push.Blocking for callers that use Handler in a server of their own. Package access decides who may read
