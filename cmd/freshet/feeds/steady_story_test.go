@@ -135,8 +135,8 @@ func TestStoryIDsRestart(t *testing.T) {
 		// The relay resumes from the origin's own id all the same.
 		s.origin.WantNone(40 * time.Second)
 		s.origin.WantRequest("2").Open().Send("id: 2\ndata: new 2\n\nid: 3\ndata: new 3\n\nid: 4\ndata: new 4\n\n")
-		back.Want("* new 3", "4 new 4")
-		s.WantCounted(map[string]float64{"events_total": 7, "ids_replaced_total": 1, "repeats_total": 1, "id_jumps_total": 0, "gaps_total": 0})
+		back.Want("* new 3", "* new 4") // a topic that has seen an id reused gives only positions
+		s.WantCounted(map[string]float64{"events_total": 7, "ids_replaced_total": 2, "repeats_total": 1, "id_jumps_total": 0, "gaps_total": 0})
 	})
 }
 
