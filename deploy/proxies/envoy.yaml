@@ -21,6 +21,7 @@ static_resources:
                 stat_prefix: public
                 use_remote_address: true    # X-Forwarded-For says who the client is
                 stream_idle_timeout: 60s    # more than the relay's heartbeat (15s)
+                upgrade_configs: [{ upgrade_type: websocket }]
                 route_config:
                   virtual_hosts:
                     - name: freshet

@@ -79,7 +79,7 @@ func TestProxies(t *testing.T) {
 	for _, p := range proxies {
 		t.Run(p.name, func(t *testing.T) {
 			relay := stage.Relay(t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "listen.proxies=127.0.0.1", "-set", "heartbeat=500ms",
-				"-set", "publish.tokens=secret", "-set", "limits.subscribers=30")
+				"-set", "publish.tokens=secret", "-set", "limits.subscribers=30", "-set", "cors.origins=https://other.example")
 			free, err := child.FreeAddresses(1)
 			if err != nil {
 				t.Fatal(err)
@@ -108,6 +108,7 @@ func TestProxies(t *testing.T) {
 				}
 			}
 			streamed(t, through, viewer)
+			upgraded(t, through)
 			clientsApart(t, through)
 
 			server.Kill()

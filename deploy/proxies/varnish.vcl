@@ -13,7 +13,17 @@ backend freshet {
 sub vcl_recv {
   if (req.url ~ "^/(events|freshet\.js)([/?]|$)") {
     set req.backend_hint = freshet;
+    if (req.http.Upgrade ~ "(?i)^websocket$") {
+      return (pipe);
+    }
     set sess.send_timeout = 1d; # otherwise each stream ends after ten minutes
     return (pass);              # no stream waits for another of the same URL, and none is kept
+  }
+}
+
+sub vcl_pipe {
+  if (req.http.Upgrade ~ "(?i)^websocket$") {
+    set bereq.http.Upgrade = req.http.Upgrade;
+    set bereq.http.Connection = "Upgrade, close"; # after a refusal, no other request may use the pipe
   }
 }
