@@ -40,7 +40,7 @@ func defineBench(flags *flag.FlagSet) cli.Action {
 	load, standard := bench.Load{}, bench.Default
 	flags.StringVar(&load.URL, "url", standard.URL, "`URL` of the relay; https for TLS")
 	flags.StringVar(&load.PublishURL, "publish-url", "", "publish to the relay at this `URL` instead")
-	flags.StringVar(&load.Protocol, "proto", "", "speak `PROTOCOL`: h1, h2 (over TLS), h2c or h3; default h1, with https h2")
+	flags.StringVar(&load.Protocol, "proto", "", "speak `PROTOCOL`: h1, h2 (over TLS), h2c, h3 or ws; default h1, with https h2")
 	flags.IntVar(&load.Connections, "connections", standard.Connections, "open `N` connections")
 	flags.IntVar(&load.Streams, "streams", standard.Streams, "open `N` streams on each connection (not with h1)")
 	flags.IntVar(&load.Topics, "topics", standard.Topics, "divide the streams among `N` topics")

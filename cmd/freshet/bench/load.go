@@ -19,7 +19,7 @@ import (
 type Load struct {
 	URL        string // of the relay; https means TLS
 	PublishURL string // of the relay to publish to; "": URL
-	Protocol   string // h1, h2 (over TLS), h2c or h3; "": h1, or with https h2
+	Protocol   string // h1, h2 (over TLS), h2c, h3 or ws; "": h1, or with https h2
 	Insecure   bool   // accept any certificate
 	Token      string // bearer token for publishing
 
@@ -120,13 +120,15 @@ func (l Load) check() error {
 		return fmt.Errorf("-replay %d is negative", l.Replay)
 	case l.Protocol == "h1" && l.Streams > 1:
 		return errors.New("-streams: an HTTP/1.1 connection carries one stream; use more connections")
+	case l.Protocol == "ws" && (l.Streams > 1 || l.Gzip || l.Pair || l.Together):
+		return errors.New("-proto ws measures one uncompressed stream of one topic on each connection")
 	case l.Together && l.Topics > mostTogether:
 		return fmt.Errorf("a stream has at most %d topics", mostTogether)
 	case l.Pair && (l.Connections*l.Streams%2 != 0 || l.Gzip || l.Replay > 0):
 		return errors.New("-pair needs an even number of streams, and excludes -gzip and -replay")
 	}
 	u, err := url.Parse(l.URL)
-	protocols := map[string][]string{"http": {"h1", "h2c"}, "https": {"h1", "h2", "h3"}}
+	protocols := map[string][]string{"http": {"h1", "h2c", "ws"}, "https": {"h1", "h2", "h3", "ws"}}
 	if err != nil || u.Host == "" || protocols[u.Scheme] == nil {
 		return fmt.Errorf("-url %q is not http://HOST:PORT or https://HOST:PORT", l.URL)
 	}

@@ -73,6 +73,9 @@ func (r *run) read(i int, answered func()) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(r.reading, func() { conn.Close() })()
+	if r.Protocol == "ws" {
+		return r.readWebSocket(conn, i, answered)
+	}
 	if r.Protocol == "h1" {
 		return r.readHTTP1(conn, i, answered)
 	}
@@ -114,7 +117,7 @@ func (r *run) address() string {
 }
 
 func (r *run) tls() *tls.Config {
-	protocol := map[string]string{"h1": "http/1.1", "h2": "h2", "h3": "h3"}[r.Protocol]
+	protocol := map[string]string{"h1": "http/1.1", "ws": "http/1.1", "h2": "h2", "h3": "h3"}[r.Protocol]
 	return &tls.Config{ServerName: r.url.Hostname(), InsecureSkipVerify: r.Insecure, NextProtos: []string{protocol}}
 }
 

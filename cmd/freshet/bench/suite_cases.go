@@ -59,6 +59,9 @@ var suiteCases = []suiteCase{
 	{name: "10,000 streams with a login beside 10,000 without, 100 a connection", load: login(Load{Connections: 100, Streams: 200, Rate: 20}), settings: loginSettings, judge: loginCPU(1.03)},
 	{name: "10,000 streams with a login beside 10,000 without, 1 a connection", load: login(Load{Connections: 10_000, Streams: 2, Rate: 5}), settings: loginSettings, judge: loginCPU(1.03)},
 
+	{name: "1,000 TLS WebSocket connections", load: Load{Protocol: "ws", Connections: 1000, Rate: 20}, judge: againstSSE(1.15)},
+	{name: "10,000 TLS WebSocket connections", load: Load{Protocol: "ws", Connections: 10_000, Rate: 1}, judge: againstSSE(1.15)},
+
 	{name: "1,000 HTTP/3 connections, 1 stream each", load: Load{Protocol: "h3", Connections: 1000, Rate: 20, Idle: idleTime}, judge: againstPlainHTTP3(24, 80)},
 	{name: "10 HTTP/3 connections x 100 streams", load: Load{Protocol: "h3", Connections: 10, Streams: 100, Rate: 20}, judge: againstPlainHTTP3(4, 0)},
 }

@@ -43,6 +43,8 @@ var programs = []client{
 	{name: "launchdarkly", follow: followLaunchDarkly},
 	{name: "r3labs", follow: followR3Labs, tears: true},
 	{name: "tail", follow: followTail},
+	npmWebSocket,
+	coderWebSocket,
 }
 
 // waysToFollow are what clients ask for: the path of the request, with NAME in it, and the topics that events go to, in turn.
