@@ -21,7 +21,7 @@ func (s *Set) appended(t *topic, commit time.Time) {
 	defer sh.mu.Unlock()
 	sh.unlink(t)
 	sh.link(t)
-	t.touched = time.Now()
+	t.touched = time.Now().UnixNano()
 	if t.asker != nil && t.visible.Load() > 0 { // somebody has published
 		s.asked.Give(t.asker)
 		s.known.Add(1)
@@ -53,11 +53,11 @@ func (s *Set) limitMemory() {
 func (s *Set) leastUsed() *topic {
 	for {
 		var victim *shard
-		var touched time.Time
+		var touched int64
 		for i := range s.shards {
 			sh := &s.shards[i]
 			sh.mu.Lock()
-			if t := sh.oldest; t != nil && (victim == nil || t.touched.Before(touched)) {
+			if t := sh.oldest; t != nil && (victim == nil || t.touched < touched) {
 				victim, touched = sh, t.touched
 			}
 			sh.mu.Unlock()
@@ -121,7 +121,7 @@ func (sh *shard) touch(t *topic, now time.Time) {
 	if t.linked {
 		sh.unlink(t)
 		sh.link(t)
-		t.touched = now
+		t.touched = now.UnixNano()
 	}
 }
 

@@ -18,9 +18,9 @@ type topic struct {
 	// guarded by the shard's mu
 	users        int             // subscribers, requests, and Config.Logs; without users, the topic is forgotten
 	kept         bool            // Config.Logs is one of the users
-	touched      time.Time       // when it was last used; the order of the list
+	linked       bool            // it is on the list of topics with events
+	touched      int64           // when it was last used, in Unix nanoseconds; the order of the list
 	newer, older *topic          // neighbours in the list of topics with events
-	linked       bool            // it is on the list
 	asker        *clients.Holder // the client that subscribed first; nil = somebody has published
 
 	// mu is held while the log changes.
