@@ -39,10 +39,12 @@ func (r *Ring) evict() {
 	s, i := v.entry(oldest)
 	size := s.stop(i) - s.start(i)
 	if keys := r.state.Load(); keys != nil {
-		keys.mu.Lock()
-		defer keys.mu.Unlock() // its readers must see oldest move with it
+		if !keys.appending {
+			keys.mu.Lock()
+			defer keys.mu.Unlock() // its readers must see oldest move with it
+			defer keys.tidy(&r.limits)
+		}
 		keys.evict(oldest, func() Event { return s.event(i, v.lineage.at(oldest)) })
-		keys.limit(&r.limits)
 	}
 	r.oldest.Store(oldest + 1)
 	r.bytes.Add(-int64(size))

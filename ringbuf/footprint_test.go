@@ -56,6 +56,13 @@ func TestFootprint(t *testing.T) {
 		{"5 events", quietTopic(5, false), 700},
 		{"5 events with ids", quietTopic(5, true), 900},
 		{"50 events", quietTopic(50, false), 3500},
+		{"200 events of 50 keys, limited to 20", func(int) *Ring {
+			r := New(Limits{Events: 20, Keys: 50}, Position{Epoch: 1})
+			for i := range 200 {
+				setKey(r, fmt.Sprint("key", i%50))
+			}
+			return r
+		}, 50 * 350},
 		{"5 events forgotten", func(i int) *Ring {
 			r := quietTopic(5, false)(i)
 			r.Forget()

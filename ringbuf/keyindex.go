@@ -124,10 +124,16 @@ func (k *keyed) appended(seq uint64) {
 
 // evict removes the key's oldest event in the ring.
 func (k *keyed) evict(seq uint64) {
-	if k.evicted = seq; len(k.earlier) > 1 {
-		k.earlier = k.earlier[1:]
-	} else {
+	const short = 16
+	switch k.evicted = seq; {
+	case len(k.earlier) == 0:
 		k.earlier = nil
+	case len(k.earlier) == short && cap(k.earlier) != 2*short: // leave the array of a key that was busy
+		k.earlier = append(make([]uint64, 0, 2*short), k.earlier[1:]...)
+	case len(k.earlier) <= short: // in place, so that the next event allocates nothing
+		k.earlier = k.earlier[:copy(k.earlier, k.earlier[1:])]
+	default:
+		k.earlier = k.earlier[1:]
 	}
 }
 

@@ -93,6 +93,7 @@ func (r *Ring) Append(e Entry) Position {
 	e.check()
 	r.mu.Lock()
 	r.append(&e, 0)
+	r.endAppend()
 	r.deflate()
 	at := r.Head()
 	r.mu.Unlock()
@@ -114,6 +115,7 @@ func (r *Ring) AppendAll(entries []Entry) Position {
 		rest -= entries[i].size()
 		r.append(&entries[i], rest)
 	}
+	r.endAppend()
 	r.deflate()
 	at := r.Head()
 	r.mu.Unlock()
@@ -180,9 +182,6 @@ func (r *Ring) append(e *Entry, rest int) {
 	}
 	r.head.Store(seq)
 	r.dropSegments()
-	if r.state.Load() != nil {
-		r.updateFootprint()
-	}
 }
 
 const (

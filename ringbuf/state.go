@@ -35,6 +35,7 @@ type state struct {
 	values     tally
 	tombstones tally
 	cause      Cause  // of the last loss to the limits
+	appending  bool   // the writer holds mu until endAppend
 	snapshot   bool   // the first value is a snapshot
 	unkeyed    uint64 // the newest evicted event that has no key and is not a value
 }
@@ -86,20 +87,37 @@ func (r *Ring) ensureState() *state {
 	return s
 }
 
-// index adds an event to the state, just before it becomes visible.
+// index adds an event to the state, just before it becomes visible. The state stays locked until
+// endAppend, so that a batch pays for the lock once.
 func (r *Ring) index(body []byte, seq uint64, size int) {
 	h := headerOf(body)
 	if s := r.state.Load(); h.isPlain() && (s == nil || !s.snapshot) {
 		return
 	}
 	s := r.ensureState()
-	s.mu.Lock()
+	if !s.appending {
+		s.mu.Lock()
+		s.appending = true
+	}
 	s.add(&h, seq, size, r.limits.Keys > 0)
-	s.limit(&r.limits)
-	s.mu.Unlock()
+	s.limitValues(&r.limits)
 	if !h.control && r.limits.Keys > 0 && !r.hasKeys.Load() {
 		r.hasKeys.Store(true)
 	}
+}
+
+// endAppend lets readers into the state again.
+func (r *Ring) endAppend() {
+	s := r.state.Load()
+	if s == nil {
+		return
+	}
+	if s.appending {
+		s.tidy(&r.limits)
+		s.appending = false
+		s.mu.Unlock()
+	}
+	r.updateFootprint()
 }
 
 // add appends a slot. Unless current is set, the event is only indexed.
@@ -205,6 +223,11 @@ func (s *state) supersede(i int) {
 
 // limit drops the oldest values and tombstones that exceed the limits.
 func (s *state) limit(l *Limits) {
+	s.limitValues(l)
+	s.tidy(l)
+}
+
+func (s *state) limitValues(l *Limits) {
 	for v := &s.values; ; s.dropOldest() {
 		most := max(l.Keys, 0)
 		if s.snapshot {
@@ -217,10 +240,14 @@ func (s *state) limit(l *Limits) {
 			s.cause = LostToKeys
 		}
 	}
+}
+
+// tidy limits what evictions leave behind: tombstones and unused slots.
+func (s *state) tidy(l *Limits) {
 	for t := &s.tombstones; t.copies > max(l.Keys, 0) || l.Bytes > 0 && t.copied > l.Bytes/tombstoneShare; {
 		s.supersede(s.first(tombstone))
 	}
-	if s.unused > 8+len(s.order)/4 {
+	if s.unused > 8+len(s.order)/3 {
 		s.compact()
 	}
 }
@@ -274,14 +301,20 @@ func (s *state) evict(seq uint64, event func() Event) {
 // compact removes the unused slots.
 func (s *state) compact() {
 	kept := s.order[:0]
-	for i, e := range s.order {
-		if e.role == superseded && i < s.inRing {
-			continue
+	for i := range s.inRing {
+		if s.order[i].role != superseded {
+			kept = append(kept, s.order[i])
 		}
-		if e.role != superseded && e.record != nil {
-			e.record.slot = int32(len(kept))
+	}
+	kept = append(kept, s.order[s.inRing:]...)
+	s.values.first, s.tombstones.first = len(kept), len(kept)
+	for i := range kept {
+		if e := &kept[i]; e.role != superseded {
+			t := s.tally(e.role)
+			if t.first = min(t.first, i); e.record != nil {
+				e.record.slot = int32(i)
+			}
 		}
-		kept = append(kept, e)
 	}
 	clear(s.order[len(kept):])
 	if len(kept) == 0 {
@@ -290,7 +323,6 @@ func (s *state) compact() {
 		kept = slices.Clone(kept)
 	}
 	s.order, s.inRing, s.unused = kept, s.inRing-s.unused, 0
-	s.values.first, s.tombstones.first = 0, 0
 	s.shrink()
 }
 
@@ -306,7 +338,7 @@ func (s *state) footprint() int {
 	if s == nil {
 		return 0
 	}
-	const perEvent = 8 // in keyed.earlier
+	const perEvent = 12 // in keyed.earlier
 	const perCopy = int(unsafe.Sizeof(Event{})) + 16
 	return int(unsafe.Sizeof(*s)) + s.keyIndex.footprint() +
 		cap(s.order)*int(unsafe.Sizeof(slot{})) + (len(s.order)-s.inRing)*perEvent +

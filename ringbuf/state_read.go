@@ -111,6 +111,7 @@ func (p *statePage) fillByKey(s *state, v *view) bool {
 		return false
 	}
 	slices.Sort(slots)
+	p.events = slices.Grow(p.events, min(len(slots), 64))
 	for _, i := range slots {
 		if e := &s.order[i]; p.wants(e) && !p.add(e, v) {
 			return true
