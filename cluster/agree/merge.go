@@ -204,8 +204,8 @@ func (l *Log) adoptions() []Adoption {
 // findEvent returns where an event of another log stands in this one.
 func (l *Log) findEvent(e Entry) (seq uint64, known bool) {
 	find := l.findValue
-	if e.Kind == Gap {
-		find = l.find
+	if e.Kind == Gap { // its former position may be that of an event which its readers have not seen
+		find, e.Former = l.find, nil
 	}
 	for _, p := range append([]Position{e.Position}, e.Former...) {
 		if seq, known = find(p); known {

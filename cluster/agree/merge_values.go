@@ -235,7 +235,12 @@ func (r *Relay) restateRepeated(t *topic, e *Entry, began uint64) {
 	}
 	m := newValueMerge(l)
 	last, ok := m.newest(string(key))
-	if at := last.original().At; ok && !m.snapshot && at.Seq > began && l.has(at) && !bytes.Equal(last.Body, e.Body) {
+	changed := Entry{Position: last.original().At}
+	if !ok || m.snapshot || changed.Seq <= began || !l.has(changed.Position) || bytes.Equal(last.Body, e.Body) {
+		return
+	}
+	l.runs.addKey(&changed, l.runs.find(changed.Seq))
+	if changed.Key == e.Key || l.rare.oddEntry(changed.Seq).merged { // the latter is from an earlier call
 		r.appendMerged(t, Entry{Key: r.newKey(), Body: e.Body})
 	}
 }

@@ -153,6 +153,21 @@ func TestFeedOrderBeatsCommitTime(t *testing.T) {
 	})
 }
 
+func TestReplayLeavesAPublishedValue(t *testing.T) {
+	eitherWay(t, "published later", func(s *scenario, x, y string) {
+		s.pull(x, 1, "k=0#0")
+		s.split(x, y)
+		s.pull(x, 1, "k=1#2")
+		s.publish(y, ".")
+		s.split("ab")
+		s.pull(y, 2, "other#1")
+		s.publish(y, "k=2")
+		s.pull(y, 2, "k=1#2")
+		// Only a merged event counts as a repeat here. One from the surviving log is committed anew.
+		s.wantState(map[Outcome]string{Duplicate: "k=2", Committed: "k=1"}[s.answer.Outcome])
+	})
+}
+
 func TestMergeAfterASnapshotIsPartial(t *testing.T) {
 	eitherWay(t, "both sides", func(s *scenario, x, y string) {
 		s.commit(x, Entry{Body: ringbuf.MarkSnapshot([]byte("book"))})

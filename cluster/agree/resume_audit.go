@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"sort"
+
+	"freshet/ringbuf"
 )
 
 // If both sides of a partition commit an event with an origin's id, a client can see it on one side
@@ -92,11 +94,23 @@ func (x *resumeRecord) add(g Range) {
 // assumeResumes stands in for the record of a restored log, which is not stored.
 func (t *topic) assumeResumes() {
 	l := t.log
+	if !l.showsOriginIDs() {
+		return
+	}
 	for i, s := range l.spans {
 		if last := l.spans.last(i, l.head()); last >= s.First {
 			t.noteResumes(Range{s.Epoch, s.First, last})
 		}
 	}
+}
+
+func (l *Log) showsOriginIDs() bool {
+	for c := ringbuf.CursorAfter(l.base); c.Seq() < l.visible; {
+		if e, _, _ := l.ring.Step(&c); e.OwnID {
+			return true
+		}
+	}
+	return false
 }
 
 // shareResumes sends the record to the owner, or from there to the standby. In a healthy cluster

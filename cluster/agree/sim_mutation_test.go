@@ -24,6 +24,8 @@ const (
 	skipBatch      mutation = "take a batch of publishes without the one before"
 	keepPromises   mutation = "keep promises to a candidate that gave up"
 	trustGossip    mutation = "believe gossip that a relay is gone"
+	mergeAsNew     mutation = "take late events for the latest"
+	forgetState    mutation = "do not offer values whose events are evicted"
 	forgetEnd      mutation = "forget that a topic has ended"
 )
 
@@ -105,6 +107,18 @@ func (w *world) mutated(from, to *node, m Message) Message {
 			}
 			return p
 		}
+	case mergeAsNew, forgetState:
+		if o, ok := m.(Offer); ok {
+			o.Entries = slices.Clone(o.Entries)
+			for i := range o.Entries {
+				if e := &o.Entries[i]; w.mutate == mergeAsNew {
+					e.Commit, e.Original = w.time().UnixMilli(), Original{}
+				} else if e.Feed == valueOnly && e.Kind == Event {
+					e.Body = nil
+				}
+			}
+			return o
+		}
 	case forgetItem: // an event that both sides pulled is merged by its publish key only
 		if o, ok := m.(Offer); ok {
 			o.Entries = slices.Clone(o.Entries)
@@ -166,6 +180,7 @@ func TestMutations(t *testing.T) {
 		{skipFence, 134}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 10}, {forgetAlias, 10}, {doubleCommit, 1},
 		{forgetEpoch, 28}, {forgetItem, 28}, {forgetLost, 198}, {believeUnknown, 3470},
 		{switchOwner, 4}, {noDetours, 17}, {publishEarly, 100}, {trustGossip, 211}, {forgetEnd, 1}, {skipBatch, 1},
+		{mergeAsNew, 1}, {forgetState, 1},
 	} {
 		t.Run(string(m.mutation), func(t *testing.T) {
 			n := max(2000, *simSeeds)

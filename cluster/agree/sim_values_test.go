@@ -93,9 +93,17 @@ func (c *checker) finalValues(topic string, l *Log) {
 			latest[w.key] = max(latest[w.key], w.first)
 		}
 	}
+	// A write that both sides got can stand after the latest one on one branch. Then log order puts
+	// whatever follows it on the other branch later, too.
+	from := maps.Clone(latest)
+	for _, w := range c.writes[topic] {
+		if w.last >= latest[w.key] {
+			from[w.key] = min(from[w.key], w.first)
+		}
+	}
 	right, killed := map[string][]string{}, map[string]bool{}
 	for name, w := range c.writes[topic] {
-		if w.last >= latest[w.key] {
+		if w.last >= from[w.key] {
 			right[w.key] = append(right[w.key], w.value)
 		}
 		killed[w.key] = killed[w.key] || c.timesLost[topic][name] > 0
