@@ -13,19 +13,20 @@ import (
 //	match/2  ids that the publishers set      each topic has subscribers that stay at a relay as long as it runs,
 //	scores   ids that the origin sets         and some that hop between relays, one of them with two topics in each stream
 const (
-	namedTopic = "match/2"
-	fedTopic   = "scores"
-	chaosRate  = 60 // events a second, of each publisher and of the origin
+	namedTopic    = "match/2"
+	relayIDsTopic = "match/3" // publishers set ids, and the rule says "ids: relay"
+	fedTopic      = "scores"
+	chaosRate     = 60 // events a second, of each publisher and of the origin
 )
 
 // startClients starts all publishers and subscribers.
-func (c *chaos) startClients() {
+func (c *chaos) startClients() (check func()) {
 	for i, topic := range c.topics {
 		for k := range 2 {
 			home := c.relays[(2*i+k)%len(c.relays)]
 			c.posters[topic] = append(c.posters[topic], post(c.t, fmt.Sprintf("p%d", k+1), topic, chaosRate, 0,
 				func(int) string { return c.at(home) }, func(p *poster) {
-					p.token, p.names = chaosToken, topic == namedTopic
+					p.token, p.names = chaosToken, topic != c.topics[0]
 					p.client = manner{dial: c.dial}.client()
 					c.t.Cleanup(p.client.CloseIdleConnections)
 				}))
@@ -36,10 +37,13 @@ func (c *chaos) startClients() {
 		topics = append(topics, fedTopic)
 	}
 	for i, topic := range topics {
+		ambiguous := c.partition != nil && (topic == namedTopic || topic == fedTopic)
 		for k, r := range c.relays {
 			for _, how := range []manner{manners[k%2], manners[2+k%2]} {
 				how.dial = c.dial
-				c.watchers[topic] = append(c.watchers[topic], watch(c.t, topic+"@"+r.name+"/"+how.name, topic, how, func() string { return c.at(r) }))
+				c.watchers[topic] = append(c.watchers[topic], watch(c.t, topic+"@"+r.name+"/"+how.name, topic, how, func() string { return c.at(r) }, func(w *watcher) {
+					w.mergeGaps = ambiguous
+				}))
 			}
 		}
 		for k := range 2 {
@@ -48,8 +52,8 @@ func (c *chaos) startClients() {
 			c.watchers[topic] = append(c.watchers[topic], watch(c.t, topic+"/hopper/"+how.name, topic, how, func() string { return c.near(home) }, func(w *watcher) {
 				w.hop = time.Duration(150+rand.IntN(250)) * time.Millisecond
 				w.home = home.name
-				// The same event may have been committed on both sides of a partition: its id does not say which side the client saw.
-				w.again = c.partition != nil && topic != c.topics[0]
+				// An origin's id does not say which side of a partition the client has seen.
+				w.again, w.mergeGaps = ambiguous, ambiguous
 			}))
 		}
 		// The ids of several topics do say which side it was.
@@ -57,8 +61,10 @@ func (c *chaos) startClients() {
 		how := manner{http2: i%2 == 0, dial: c.dial}
 		c.watchers[topic] = append(c.watchers[topic], watch(c.t, topic+"/hopper/beside "+beside, topic, how, func() string { return c.near(home) }, func(w *watcher) {
 			w.hop, w.home, w.beside = 300*time.Millisecond, home.name, beside
+			w.mergeGaps = ambiguous
 		}))
 	}
+	return c.checkTranscripts
 }
 
 // at is a relay, or another while it does not run.

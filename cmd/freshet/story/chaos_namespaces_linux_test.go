@@ -23,6 +23,25 @@ const insideVariable = "CHAOS_INSIDE"
 //
 // Nothing outside of these namespaces is touched, and they go with the processes in them.
 func TestChaosPartitioned(t *testing.T) {
+	inNamespaces(t, 5, func(c *chaos) {
+		c.topics = append(c.topics, relayIDsTopic)
+		c.configure("{match: " + relayIDsTopic + ", ids: relay}")
+		c.feed("10.99.1.1:0")
+		c.run(partitioned, killed, cutOff, stopped)
+	})
+}
+
+// TestChaosValues has keyed events, a tight memory limit and disks. In the end every viewer has the
+// publisher's values, or was told.
+func TestChaosValues(t *testing.T) {
+	inNamespaces(t, chaosRelays, func(c *chaos) {
+		c.useValues()
+		c.run(partitioned, killed, stopped, left)
+	})
+}
+
+// inNamespaces runs a test with so many relays, each in a network namespace of its own.
+func inNamespaces(t *testing.T, count int, test func(*chaos)) {
 	if os.Getenv(insideVariable) == "" {
 		t.Parallel()
 		runInNamespace(t)
@@ -35,17 +54,16 @@ func TestChaosPartitioned(t *testing.T) {
 	}
 	var relays []*chaosRelay
 	var join []string
-	for i := range chaosRelays {
+	for i := range count {
 		join = append(join, g.host(i)+":7946")
 	}
-	for i := range chaosRelays {
+	for i := range count {
 		at := [4]string{g.host(i) + ":8080", g.host(i) + ":8081", g.host(i) + ":7946", g.host(i) + ":7947"}
 		relays = append(relays, newChaosRelay(t, fmt.Sprint("r", i+1), at, join, g.add(i)...))
 	}
 	c := newChaos(t, relays)
-	c.feed("10.99.1.1:0")
 	c.partition, c.heal = g.cut, g.heal
-	c.run(partitioned, killed, cutOff, stopped)
+	test(c)
 }
 
 // runInNamespace runs the test again, in a process whose network is its own.
@@ -68,7 +86,7 @@ func runInNamespace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	inside := exec.Command(program, "-test.run=^"+t.Name()+"$", "-test.v", "-chaos="+chaosFor.String(), "-seed="+strconv.FormatUint(*chaosSeed, 10), "-soon="+chaosSoon.String())
+	inside := exec.Command(program, "-test.run=^"+t.Name()+"$", "-test.v", "-chaos="+chaosFor.String(), "-seed="+strconv.FormatUint(*chaosSeed, 10), "-soon="+chaosSoon.String(), "-apart="+chaosApart.String())
 	inside.Env = append(os.Environ(), insideVariable+"=1", builtVariable+"="+built)
 	inside.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	out, err := inside.StdoutPipe()

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,9 +18,10 @@ import (
 )
 
 var (
-	chaosFor  = flag.Duration("chaos", 6*time.Second, "for how long chaos goes on; what is under way then is waited for")
-	chaosSeed = flag.Uint64("seed", 0, "of the schedule of chaos; 0: drawn, and printed")
-	chaosSoon = flag.Duration("soon", 0, "within which the next event comes after any single failure; 0: whenever it comes")
+	chaosFor   = flag.Duration("chaos", 6*time.Second, "for how long chaos goes on; what is under way then is waited for")
+	chaosSeed  = flag.Uint64("seed", 0, "of the schedule of chaos; 0: drawn, and printed")
+	chaosApart = flag.Duration("apart", 0, "how long each partition lasts; 0: drawn, up to 6.4 s")
+	chaosSoon  = flag.Duration("soon", 0, "within which the next event comes after any single failure; 0: whenever it comes")
 )
 
 // TestChaos kills, stops and restarts processes, one at a time, under publishers and subscribers: what was acknowledged is
@@ -61,15 +64,29 @@ type chaos struct {
 	topics    []string                                                             // of publishers
 	posters   map[string][]*poster                                                 // by topic
 	watchers  map[string][]*watcher                                                // by topic, fedTopic too
+	clients   func() (check func())                                                // starts them
 	began     time.Time
 	count     map[faultKind]int
 	silences  map[faultKind]time.Duration // the longest silence of those who lost nothing
 }
 
 func newChaos(t *testing.T, relays []*chaosRelay) *chaos {
-	return &chaos{
+	c := &chaos{
 		t: t, relays: relays, topics: []string{"match/1", namedTopic},
 		posters: map[string][]*poster{}, watchers: map[string][]*watcher{}, count: map[faultKind]int{}, silences: map[faultKind]time.Duration{},
+	}
+	c.clients = c.startClients
+	return c
+}
+
+// configure gives all relays these topics.rules.
+func (c *chaos) configure(rules ...string) {
+	file := filepath.Join(c.t.TempDir(), "freshet.yaml")
+	if err := os.WriteFile(file, []byte("topics: {rules: ["+strings.Join(rules, ", ")+"]}\n"), 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+	for _, r := range c.relays {
+		r.args = append(r.args, "-config", file)
 	}
 }
 
@@ -132,7 +149,7 @@ func (c *chaos) run(kinds ...faultKind) {
 	startAll(c.t, c.relays)
 	c.t.Cleanup(c.logTopics)
 	c.awaitWhole()
-	c.startClients()
+	check := c.clients()
 	c.awaitWhole()
 	c.began = time.Now()
 	late := newLateness(c.t)
@@ -141,6 +158,9 @@ func (c *chaos) run(kinds ...faultKind) {
 	}
 	for len(c.count) < len(kinds) || time.Since(c.began) < *chaosFor {
 		b := schedule.next()
+		if b.kind == partitioned && *chaosApart > 0 {
+			b.lasts = *chaosApart
+		}
 		h, err := c.inject(b)
 		if err != nil {
 			c.t.Fatalf("%v: %v", b, err)
@@ -158,6 +178,11 @@ func (c *chaos) run(kinds ...faultKind) {
 		time.Sleep(b.rest) // a real one: processes do not run in a test's time
 	}
 	c.t.Logf("the longest silences: %v", c.silences)
+	check()
+}
+
+// checkTranscripts stops the clients of startClients, and checks what each subscriber got.
+func (c *chaos) checkTranscripts() {
 	split := c.count[partitioned] > 0
 	if c.origin != nil {
 		c.endFeed(!split)

@@ -105,8 +105,8 @@ func (v *deliveries) once(w *watcher) {
 	complaints := 0
 	for i, d := range w.got {
 		before, twice := first[d.event()]
-		if twice {
-			if complaints++; complaints <= most && !w.again {
+		if twice && d.warned == before.warned {
+			if complaints++; complaints <= most {
 				v.t.Errorf("%s got %s twice: as %s through %s, and as %s through %s at %s, after %s (%d of %d, %v later)",
 					w.name, d.event(), before.id, before.relay, d.id, d.relay, d.at.UTC().Format(time.StampMilli), w.got[i-1].id, i, len(w.got), d.at.Sub(before.at))
 			}

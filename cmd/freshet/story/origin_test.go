@@ -265,17 +265,20 @@ func (o *feedOrigin) want(last int, watchers []*watcher, ordered bool) {
 	}
 	for _, w := range watchers {
 		w.leave()
-		seen := map[int]int{}
+		seen, warned := map[int]int{}, map[int]int{}
 		at, wrong := 0, []string(nil)
 		for _, d := range w.got {
-			seen[d.number]++
+			if seen[d.number] == 0 || warned[d.number] == d.warned { // else a gap has announced the repeat
+				seen[d.number]++
+			}
+			warned[d.number] = d.warned
 			if ordered && d.number <= at || w.beside == "" && d.id != fmt.Sprint(d.number) {
 				wrong = append(wrong, fmt.Sprintf("%d (%s) after %d", d.number, d.id, at))
 			}
 			at = d.number
 		}
 		for n := 1; n <= last; n++ {
-			if times := seen[n]; o.isFor(w, n) && (times == 0 || times > 1 && !w.again) {
+			if times := seen[n]; o.isFor(w, n) && times != 1 {
 				wrong = append(wrong, fmt.Sprintf("%d: %d times", n, times))
 			}
 		}

@@ -47,6 +47,7 @@ type delivery struct {
 	relay  string // that it came through, by URL
 	at     time.Time
 	stream int // counts the subscriber's streams
+	warned int // counts the gaps before it that announce repeats
 }
 
 func (d delivery) event() string { return fmt.Sprint(d.poster, " ", d.number) }
@@ -64,25 +65,27 @@ type outage struct {
 // down what it is told. It ends with the topic, or with the test.
 type watcher struct {
 	// Static after construction.
-	t      testing.TB
-	name   string
-	topic  string
-	beside string // another topic of the same streams; "" = none. Its events are ignored
-	manner manner
-	from   string          // where it begins, "oldest" unless told otherwise
-	where  func() string   // URL of the relay to go to now
-	home   string          // name of the relay that it comes back to, if there is one
-	saw    map[string]bool // events before the id that it begins with: it must not get them
-	hop    time.Duration   // if not 0, it leaves each stream after this long and goes elsewhere
-	again  bool            // it may get events twice
-	stop   context.CancelFunc
-	over   chan struct{}
+	t         testing.TB
+	name      string
+	topic     string
+	beside    string // another topic of the same streams; "" = none. Its events are ignored
+	manner    manner
+	from      string          // where it begins, "oldest" unless told otherwise
+	where     func() string   // URL of the relay to go to now
+	home      string          // name of the relay that it comes back to, if there is one
+	saw       map[string]bool // events before the id that it begins with: it must not get them
+	hop       time.Duration   // if not 0, it leaves each stream after this long and goes elsewhere
+	again     bool            // it may get events twice, if a gap comes in between
+	mergeGaps bool            // it may get the gap that a merge appends when an origin's id was ambiguous
+	stop      context.CancelFunc
+	over      chan struct{}
 
 	mu      sync.Mutex    // guards what follows
 	changed chan struct{} // closed and replaced
 	got     []delivery
 	lastID  string
 	gaps    []string
+	warned  int // see delivery
 	opened  int // streams
 	outages []outage
 	failed  map[string]int // streams that ended, by how
@@ -202,7 +205,7 @@ func (w *watcher) String() string {
 	if n := len(w.got); n > 0 {
 		last = fmt.Sprintf("%s (%s)", w.got[n-1].event(), w.got[n-1].id)
 	}
-	return fmt.Sprintf("%d events, the last %s, last id %q, %d streams, gaps %q, ended %v, end %q", len(w.got), last, w.lastID, w.opened, w.gaps, w.failed, w.end)
+	return fmt.Sprintf("%d events, the last %s, last id %q, %d streams, gaps %q and %d before repeats, ended %v, end %q", len(w.got), last, w.lastID, w.opened, w.gaps, w.warned, w.failed, w.end)
 }
 
 func (w *watcher) run(ctx context.Context) {
@@ -342,7 +345,13 @@ func (w *watcher) take(e sse.Event, relay string, uncompressed bool, opened func
 			}
 			opened()
 		case sse.TypeGap:
-			w.gaps = append(w.gaps, lineOf(e)+" at "+relay)
+			switch data := string(e.Data); {
+			case w.mergeGaps && strings.Contains(data, `"last_event_id":"","oldest_id":"","reason":"unknown"`):
+			case w.again && strings.Contains(data, `"reason":"unknown"`):
+				w.warned++
+			default:
+				w.gaps = append(w.gaps, lineOf(e)+" at "+relay)
+			}
 		case sse.TypeEnd:
 			w.end = "freshet.end"
 			err = errOver
@@ -352,7 +361,7 @@ func (w *watcher) take(e sse.Event, relay string, uncompressed bool, opened func
 			if wrong != nil {
 				w.gaps = append(w.gaps, "an event that nobody published: "+lineOf(e))
 			}
-			w.got = append(w.got, delivery{e.ID, poster, number, relay, time.Now(), w.opened})
+			w.got = append(w.got, delivery{e.ID, poster, number, relay, time.Now(), w.opened, w.warned})
 		}
 	})
 	return err
