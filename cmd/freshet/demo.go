@@ -14,6 +14,7 @@ import (
 	"freshet/cmd/freshet/cli"
 	"freshet/cmd/freshet/config"
 	"freshet/cmd/freshet/demo"
+	"freshet/cmd/freshet/internal/exchange"
 	"freshet/cmd/freshet/node"
 )
 
@@ -29,7 +30,8 @@ var demoCommand = &cli.Command{
 	Summary: "run a relay with live matches and tickers, and a page that shows them",
 	Details: `Publishes invented football matches and share prices to a relay over HTTP, as an origin does.
 It prints the URL of a page that follows them with two EventSource streams. On the page you can
-cut the streams, and see that no event is missing afterwards.
+cut the streams, and see that no event is missing afterwards. A second page is a watchlist over a
+feed of 5,000 symbols.
 
 -relays 3 runs a cluster of three relays, each a process of its own. A button on the page kills
 the relay that owns the prices.
@@ -74,10 +76,22 @@ func (d *demonstration) run(ctx context.Context, t *cli.Terminal) error {
 			return err
 		}
 	}
+	feed, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	defer feed.Close()
+	d.config.Set("-feed", "feeds", "http://"+feed.Addr().String()+"/="+exchange.Topic)
 	conf, err := d.load(t)
 	if err != nil {
 		return err
 	}
+	if conf.Topics.Keys == config.Default().Topics.Keys {
+		conf.Topics.Keys = exchange.Symbols
+		d.config.Set("-set", "topics.keys", fmt.Sprint(exchange.Symbols))
+	}
+	market := exchange.New(d.seed)
+	trade := func(ctx context.Context) error { return market.Run(ctx, feed) }
 	for _, address := range []*string{&conf.Listen.Public, &conf.Listen.Plain, &conf.Listen.Admin} {
 		if free := freeAddress(*address); free != *address {
 			t.Say("%s is in use, taking a free port instead", *address)
@@ -96,7 +110,7 @@ func (d *demonstration) run(ctx context.Context, t *cli.Terminal) error {
 		return errors.New("publish.tokens: the demo publishes with the first one, so that must be a token, not a file, and allow every topic")
 	}
 	origin := &demo.Origin{Seed: d.seed, Pace: d.pace, Token: token.Token}
-	page := &demo.Page{Origin: origin, Hosts: append(d.hosts, conf.TLS.SelfSigned.Names...)}
+	page := &demo.Page{Origin: origin, Exchange: market.Controls(), Hosts: append(d.hosts, conf.TLS.SelfSigned.Names...)}
 	if d.relays > 1 {
 		// Other users of this machine can read a process's arguments, but not its environment.
 		environ = append(slices.Clip(environ), config.Variable("cluster.key")+"="+newKey())
@@ -104,7 +118,7 @@ func (d *demonstration) run(ctx context.Context, t *cli.Terminal) error {
 		if err != nil {
 			return err
 		}
-		return runCluster(ctx, t, conf, cluster, origin, page)
+		return demo.RunAll(ctx, trade, func(ctx context.Context) error { return runCluster(ctx, t, conf, cluster, origin, page) })
 	}
 	n, err := node.Open(conf, node.Options{Log: node.NewLog(conf.Log, t.Stderr), Pages: page.Handler()})
 	if err != nil {
@@ -116,7 +130,7 @@ func (d *demonstration) run(ctx context.Context, t *cli.Terminal) error {
 		n.PrintReady(t.Stdout)
 		fmt.Fprintf(t.Stdout, "the demo plays at %s/\n", n.URL())
 	}
-	return demo.RunAll(ctx, n.Run, origin.Run)
+	return demo.RunAll(ctx, n.Run, origin.Run, trade)
 }
 
 // runCluster plays the demo on several relays. Browsers reach them through listeners of this process.

@@ -27,6 +27,9 @@ type Page struct {
 	// Cluster is nil if there is only one relay.
 	Cluster *Cluster
 
+	// Exchange serves /demo/exchange/ for the watchlist page. Nil means that there is none.
+	Exchange http.Handler
+
 	// Hosts are the host names, without port, under which the page can be opened, besides localhost, names
 	// that end in ".localhost", and IP addresses. All others are refused, because an attacker can point a
 	// name of his own at 127.0.0.1 (DNS rebinding).
@@ -64,6 +67,11 @@ func (p *Page) Handler() http.Handler {
 	mux.Handle("GET /demo/", http.StripPrefix("/demo/", assets))
 	mux.HandleFunc("GET /demo/status", p.status)
 	mux.HandleFunc("POST /demo/kill", p.kill)
+	if p.Exchange != nil {
+		exchange := http.StripPrefix("/demo/exchange", p.Exchange)
+		mux.Handle("GET /demo/exchange/", exchange)
+		mux.Handle("POST /demo/exchange/", exchange)
+	}
 	return p.guard(http.NewCrossOriginProtection().Handler(mux))
 }
 

@@ -1,0 +1,95 @@
+// The watchlist page: a few keys of a topic with 5,000.
+
+import { follow } from "/freshet.js";
+
+const TOPIC = "demo/quotes";
+const $ = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
+const search = /** @type {HTMLInputElement} */ ($("search"));
+const tenths = new Intl.NumberFormat("en", { minimumFractionDigits: 1, maximumFractionDigits: 1 });
+const percent = new Intl.NumberFormat("en", { style: "percent", minimumFractionDigits: 2, signDisplay: "exceptZero" });
+
+/** @type {string[]} */
+const symbols = await (await fetch("/demo/exchange/symbols")).json();
+/** @type {Map<string, HTMLTableRowElement>} */
+const rows = new Map();
+symbols.slice(0, 8).forEach(addRow);
+
+let received = 0; // bytes of events
+let sourceDown = false;
+let providerStopped = false;
+/** @type {number | undefined} */
+let feedBytesAtLoad;
+
+const quotes = follow(TOPIC, { from: "state", keys: rows.keys() });
+quotes.on("message", ({ key, text, id }) => (received += `key: ${key}\ndata: ${text}\nid: ${id}\n\n`.length));
+quotes.on("freshet.source", ({ data }) => {
+  sourceDown = data.status === "down";
+  $("notice").hidden = !sourceDown;
+  $("notice").textContent = `The provider has been down since ${new Date(data.since).toLocaleTimeString()}. These prices are stale.`;
+});
+quotes.subscribe((state) => {
+  $("pill").dataset.kind = state.stale ? "out" : "in";
+  $("pill-text").textContent = sourceDown ? "stale" : state.stale ? "reconnecting" : "live";
+  $("quotes").classList.toggle("stale", state.stale);
+  for (const [symbol, { cells }] of rows) {
+    const quote = state.get(symbol)?.data;
+    cells[1].textContent = quote ? quote.last.toFixed(2) : "–";
+    cells[2].textContent = quote ? percent.format(quote.last / quote.open - 1) : "";
+    cells[2].className = quote?.last < quote?.open ? "num loss" : "num gain";
+  }
+});
+
+/**
+ * Returns a button that edits the list.
+ * @param {string} textContent
+ * @param {string} ariaLabel
+ * @param {() => void} edit
+ */
+function editButton(textContent, ariaLabel, edit) {
+  const onclick = () => {
+    edit();
+    quotes.setKeys(rows.keys());
+    drawSearch();
+  };
+  return Object.assign(document.createElement("button"), { type: "button", textContent, ariaLabel, onclick });
+}
+
+/** @param {string} symbol */
+function addRow(symbol) {
+  const row = /** @type {HTMLTableSectionElement} */ ($("quotes")).insertRow();
+  row.insertCell().textContent = symbol;
+  for (let i = 0; i < 3; i++) row.insertCell().className = "num";
+  row.cells[3].append(editButton("Remove", `Remove ${symbol}`, () => rows.delete(symbol) && row.remove()));
+  rows.set(symbol, row);
+}
+
+function drawSearch() {
+  const text = search.value.trim().toUpperCase();
+  const found = symbols.filter((symbol) => symbol.includes(text) && !rows.has(symbol)).slice(0, 24);
+  $("found").replaceChildren(...found.map((symbol) => editButton(`+ ${symbol}`, `Add ${symbol}`, () => addRow(symbol))));
+  if (!found.length) $("found").textContent = "No other symbol matches.";
+  $("watching").textContent = `${rows.size}`;
+  $("curl").textContent = `curl -N '${location.origin}/events/${TOPIC}?from=state&keys=${[...rows.keys()]}'`;
+}
+
+/** @param {Promise<Response>} request for the provider's status */
+async function drawProvider(request) {
+  const status = await request.then((response) => response.json()).catch(() => null);
+  if (!status) return; // the pill shows that the demo is gone
+  const whole = status.bytes - (feedBytesAtLoad ??= status.bytes);
+  providerStopped = status.down;
+  $("provider").textContent = providerStopped ? "Restart the provider" : "Stop the provider";
+  $("received").textContent = tenths.format(received / 1000);
+  $("whole").textContent = tenths.format(whole / 1000);
+  $("saved").textContent = whole > received ? tenths.format(100 - (100 * received) / whole) : "–";
+}
+
+search.oninput = drawSearch;
+$("add").onsubmit = (event) => {
+  event.preventDefault();
+  $("found").querySelector("button")?.click();
+};
+$("provider").onclick = () => drawProvider(fetch(`/demo/exchange/status?down=${!providerStopped}`, { method: "POST" }));
+const poll = () => drawProvider(fetch("/demo/exchange/status")).then(() => setTimeout(poll, 1000));
+poll();
+drawSearch();
