@@ -1,0 +1,124 @@
+// Package dist tests the ways to install freshet, each outside the checkout.
+package dist
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"freshet/cmd/freshet/child"
+	"freshet/deploy/internal/stage"
+)
+
+// shell runs a script in dir and returns its output. $SOURCE is the checkout.
+func shell(t *testing.T, dir, script string, environ ...string) string {
+	t.Helper()
+	source, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", script)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Env = append(append(cmd.Environ(), "SOURCE="+source), environ...)
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s\n%v\n%s%s", script, err, out, &stderr)
+	}
+	return string(out)
+}
+
+// relayAnEvent starts an installed binary, publishes and reads an event, and returns the relay's URL.
+func relayAnEvent(t *testing.T, binary string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), binary, "run", "-until-stdin-ends", "-dev", "-plain", "127.0.0.1:0", "-admin", "off")
+	cmd.Dir = t.TempDir()
+	relay, err := child.Start(cmd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = relay.Kill() })
+	url := relay.URL("plain")
+	got := shell(t, cmd.Dir, `curl -fsS -d installed "$URL/events/a?end=true"; curl -fsS "$URL/events/a?from=start"`, "URL="+url)
+	if !strings.Contains(got, "data: installed\n") {
+		t.Fatalf("%s relayed %q", binary, got)
+	}
+	return url
+}
+
+func TestInstallFromGit(t *testing.T) {
+	t.Parallel()
+	stage.Program(t, "git")
+	dir := t.TempDir()
+	// A repository of the working tree, which need not be a clone.
+	shell(t, dir, `
+		git init -q --bare repo.git
+		git() { command git --git-dir="$PWD/repo.git" --work-tree="$SOURCE" -c user.name=test -c user.email=test@example.com "$@"; }
+		git add -A && git commit -q --no-gpg-sign -m source`)
+	shell(t, dir, `git clone -q "file://$PWD/repo.git" freshet && make -C freshet install PREFIX="$PWD/my prefix" && rm -rf freshet`)
+	url := relayAnEvent(t, filepath.Join(dir, "my prefix/bin/freshet"))
+
+	page, err := os.ReadFile("../../docs/reference/go-sdk.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := regexp.MustCompile("(?s)```go\n(package main.*?)```").FindSubmatch(page)[1]
+	got := shell(t, dir, `
+		export GOPRIVATE=git.example GIT_ALLOW_PROTOCOL=https:file GIT_CONFIG_COUNT=1
+		export GIT_CONFIG_KEY_0="url.file://$PWD/.insteadOf" GIT_CONFIG_VALUE_0=https://git.example/
+		export GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)"
+		export GOMODCACHE="$PWD/modules" GOFLAGS="-modcacherw -trimpath -buildvcs=false" CGO_ENABLED=0
+		commit=$(git -C repo.git rev-parse HEAD)
+		mkdir sdk && cd sdk && go mod init sdk && echo "$PROGRAM" >main.go
+		go mod edit -replace "freshet=git.example/repo.git@$commit"
+		go mod tidy
+		go run .`, "PROGRAM="+strings.ReplaceAll(string(program), "http://127.0.0.1:8080", url))
+	if got != "goal-3\n" {
+		t.Errorf("the SDK's example printed %q", got)
+	}
+}
+
+func TestPackages(t *testing.T) {
+	t.Parallel()
+	for _, program := range []string{"nfpm", "npm", "dpkg-deb"} {
+		stage.Program(t, program)
+	}
+	dir := t.TempDir()
+	sums := shell(t, dir, `make -C "$SOURCE" dist VERSION=1.2.3 DIST="$PWD" PLATFORMS=linux/`+runtime.GOARCH+` >&2; sha256sum --check SHA256SUMS`)
+	if n := strings.Count(sums, ": OK"); n != 3 {
+		t.Errorf("%d files have checksums, want 3:\n%s", n, sums)
+	}
+
+	t.Run("archive", func(t *testing.T) {
+		files := shell(t, dir, `tar xvzf freshet_1.2.3_linux_*.tar.gz`)
+		if fixtures := regexp.MustCompile(`(?m)^.*(test|promtool|\.go$).*$`).FindAllString(files, -1); fixtures != nil {
+			t.Errorf("the archive has %q", fixtures)
+		}
+		relayAnEvent(t, filepath.Join(dir, "freshet/freshet"))
+	})
+	t.Run("deb", func(t *testing.T) {
+		unit := shell(t, dir, `dpkg-deb -x freshet_1.2.3_*.deb root; cat root/usr/lib/systemd/system/freshet.service`)
+		start := regexp.MustCompile(`ExecStart=(\S+) run -config (\S+)`).FindStringSubmatch(unit)
+		if _, err := os.Stat(filepath.Join(dir, "root", start[2])); err != nil {
+			t.Error(err)
+		}
+		relayAnEvent(t, filepath.Join(dir, "root", start[1]))
+	})
+	t.Run("npm", func(t *testing.T) {
+		relay := stage.Relay(t, "-dev", "-plain", "127.0.0.1:0", "-admin", "off")
+		got := shell(t, dir, `
+			mkdir project && cd project && cp "$SOURCE/deploy/dist/testdata/use.mjs" .
+			npm init -y >&2 && npm install --offline --no-audit --no-fund ../freshet-1.2.3.tgz >&2
+			"$SOURCE/.ci/node_modules/.bin/tsc" --noEmit --strict --checkJs --allowJs --module nodenext --target es2023 \
+				--skipDefaultLibCheck --typeRoots "$SOURCE/.ci/node_modules/@types" --types node use.mjs >&2
+			timeout 60 node use.mjs`, "FRESHET_URL="+relay.URL("plain"))
+		if got != "1.10\nhello\n" {
+			t.Errorf("the project printed %q", got)
+		}
+	})
+}
