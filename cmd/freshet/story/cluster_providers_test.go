@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coder/websocket"
+
 	"freshet/cluster/agree"
 	"freshet/cmd/freshet/child"
 	"freshet/cmd/freshet/config"
@@ -226,4 +228,32 @@ func TestClusterSourceStatus(t *testing.T) {
 	unconfigured(1)
 	s.member("r2").leave() // now no relay has the feed
 	unconfigured(0)
+}
+
+// A WebSocket template names its topic in a message, behind a redirect that must not get the headers.
+func TestClusterWebSocketTemplate(t *testing.T) {
+	t.Parallel()
+	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c, err := websocket.Accept(w, r, nil)
+		if err != nil || strings.Contains(fmt.Sprint(r.Header), "hidden") {
+			t.Errorf("handshake with %v: %v", r.Header, err)
+			return
+		}
+		defer c.CloseNow()
+		for {
+			kind, message, err := c.Read(t.Context())
+			if err != nil || c.Write(t.Context(), kind, message) != nil {
+				return
+			}
+		}
+	}))
+	t.Cleanup(echo.Close)
+	front := httptest.NewServer(http.RedirectHandler(echo.URL, http.StatusTemporaryRedirect))
+	t.Cleanup(front.Close)
+	s := newClusterStage(t, 2, withFeeds(t, fmt.Sprintf(
+		`template: "ws://%s/?key=hidden", headers: {X-Key: hidden}, redirects: "%s", prefix: q/, send: '{"s":"{name}"}', event_key: "{s}"`,
+		front.Listener.Addr(), echo.Listener.Addr())))
+	for _, m := range s.all() {
+		recordStream(t, m, "q/BTC:USD?from=state").await("key: BTC:USD\n" + `data: {"s":"BTC:USD"}`)
+	}
 }
