@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // A watchlist makes the streams of a load with one topic filter by key. Event n has the key n modulo
@@ -91,6 +92,9 @@ func filterCost(cpu, kib float64) judge {
 
 // writeASecond counts the writes to a paced viewer. The first interval has one at each end.
 func writeASecond(_ context.Context, _ *Suite, r *Result) (verdict, error) {
+	if r.writing > 2*(r.load.Duration+Default.Warmup) { // a starved relay writes rarely, whatever the pace
+		return verdict{fmt.Sprintf("not measured: the run fell behind, and took %v", r.writing.Round(time.Second)), "<= 1", false}, nil
+	}
 	rate := (r.writes - 1) / r.writing.Seconds()
 	return verdict{fmt.Sprintf("%.2f writes a viewer and second, %.2f us a delivery", rate, r.ServerCPU), "<= 1", rate <= 1}, nil
 }
