@@ -13,7 +13,7 @@ import (
 )
 
 // Admin returns the handler of the admin listener: /healthz says that the process runs; /readyz says whether the relay
-// should get subscribers; /metrics; /debug/pprof; and Config.AdminPages for all other paths.
+// should get subscribers; /metrics; /debug/pprof; and Config.AdminPages for all other paths. See also Config.AdminToken.
 //
 // Only the operator may see these. So the Host must be one that no web page can have pointed here, and pages of other
 // sites cannot change anything.
@@ -22,9 +22,14 @@ func (r *Relay) Admin() http.Handler {
 	mux.HandleFunc("GET /healthz", r.serveHealth)
 	mux.HandleFunc("GET /readyz", r.serveHealth)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(r.config.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
-	mux.Handle("/debug/pprof/", r.profiles())
+	mux.Handle("/debug/pprof/", r.requireAdminToken(r.profiles()))
+	events := r.requireAdminToken(http.HandlerFunc(r.serveOperatorEvents))
+	mux.Handle("GET /events", events)
+	mux.Handle("GET /events/", events)
 	if r.config.AdminPages != nil {
-		mux.Handle("/", r.config.AdminPages)
+		mux.Handle("GET /{$}", r.config.AdminPages)
+		mux.Handle("GET /assets/{file}", r.config.AdminPages)
+		mux.Handle("/", r.requireAdminToken(r.config.AdminPages))
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		switch {

@@ -23,6 +23,8 @@ type Census struct {
 	Topics      []topic.Census    `json:"topics"`  // those with the most subscribers, then with the most events
 	Clients     []clients.Share   `json:"clients"` // those with the most subscribers
 	Slow        []push.Slow       `json:"slow"`    // streams that wait for their clients
+
+	MemoryLimit int `json:"memory_limit,omitempty"` // Limits.Memory
 }
 
 // Census visits every topic and client, and lists at most so many of each. With 100,000 topics, that takes
@@ -39,6 +41,7 @@ func (r *Relay) Census(most int) Census {
 	if err := r.notReady(); err != nil {
 		c.Ready = err.Error()
 	}
+	c.MemoryLimit = r.policy.Load().memory
 	c.Deliveries, c.Bytes = r.topics.Delivered()
 	c.Timed, c.Delay = r.topics.Delays()
 	for l, n := range r.metrics.hits.refusals() {

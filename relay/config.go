@@ -49,6 +49,10 @@ type Config struct {
 	// AdminHosts are names of the admin listener, in addition to localhost, IP addresses and names without a dot. Any
 	// other Host is refused, so that web pages cannot reach the listener by a name that they have pointed here.
 	AdminHosts []string
+	// AdminToken is the bearer token for all of the admin listener but health, metrics, and the static
+	// files of AdminPages: GET / and GET /assets/{file}. It also lets its holder read every topic
+	// there, at /events. "" = no authentication, and no events.
+	AdminToken string
 
 	// Proxies can tell which client a connection or a request is for, by the PROXY protocol, X-Forwarded-For or
 	// Forwarded. Then the limits for one client apply to that client, and not to the proxy.

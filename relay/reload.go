@@ -12,11 +12,15 @@ type policy struct {
 	sharing      *sharing
 	uncompressed []string // Compress.Except
 	logRequests  float64
+	adminToken   string
+	memory       int // Limits.Memory
 }
 
-func newPolicy(c *Config) *policy { return &policy{newSharing(c), c.Compress.Except, c.LogRequests} }
+func newPolicy(c *Config) *policy {
+	return &policy{newSharing(c), c.Compress.Except, c.LogRequests, c.AdminToken, c.Limits.Memory}
+}
 
-// Reload applies some settings of another Config: Access, Origins, Compress.Except, LogRequests, and of Limits
+// Reload applies some settings of another Config: Access, AdminToken, Origins, Compress.Except, LogRequests, and of Limits
 // Connections, Subscribers, Publishes and AddressShare. Streams continue, unless their tokens are no longer valid.
 // If Topics.Rules is set, it applies them and Limits.Memory, too.
 // After an error nothing has changed. Calls must not overlap.
@@ -30,6 +34,9 @@ func (r *Relay) Reload(c Config) error {
 	}
 	if err := r.access.Reload(c.Access); err != nil {
 		return fmt.Errorf("relay: %w", err)
+	}
+	if c.Topics.Rules == nil {
+		c.Limits.Memory = r.policy.Load().memory
 	}
 	r.policy.Store(newPolicy(&c))
 	l := r.config.Limits

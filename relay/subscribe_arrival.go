@@ -72,6 +72,10 @@ func (a *arrival) arrive(credentials access.Credentials) {
 
 // decideAccess starts the decision whether the client may read the i-th topic.
 func (a *arrival) decideAccess(i int, credentials access.Credentials) {
+	if isOperator(a.request) {
+		a.verdicts[i].Store(&access.Verdict{Answer: access.Allowed})
+		return
+	}
 	v, ask := a.relay.access.Decide(access.Request{
 		Action: access.Read, Topic: a.wanted.Parts[i].Topic, Credentials: credentials, Client: a.wanted.Client,
 	})

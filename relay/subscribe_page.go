@@ -115,14 +115,14 @@ func (a *arrival) cacheHeaders(tag string) {
 	}
 }
 
-// hasLogin reports whether one of the topics is not public.
+// hasLogin reports whether one of the topics may not be public.
 func (a *arrival) hasLogin() bool {
 	for i := range a.verdicts {
 		if a.verdicts[i].Load().Grant != nil {
 			return true
 		}
 	}
-	return false
+	return isOperator(a.request)
 }
 
 var pageCompressors = sync.Pool{New: func() any {
