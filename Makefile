@@ -19,6 +19,7 @@ APIDIFF     := golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 NATS        := github.com/nats-io/natscli/nats@v0.5.1
 NATS_MODULE := github.com/nats-io/nats-server/v2@v2.15.3
+PEBBLE      := github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.8.0
 
@@ -117,7 +118,7 @@ lint: .ci/node_modules/.package-lock.json ## gofmt, vet, staticcheck, ESLint, ts
 	else echo "$$out"; exit 1; fi
 
 .PHONY: tools
-tools: .ci/node_modules/.package-lock.json $(BIN)/nfpm $(BIN)/apidiff $(BIN)/h2spec $(BIN)/nats $(BIN)/nats-server-current $(BIN)/servers/.unpacked $(CLIENTS)/node_modules/.package-lock.json
+tools: .ci/node_modules/.package-lock.json $(BIN)/nfpm $(BIN)/apidiff $(BIN)/h2spec $(BIN)/pebble $(BIN)/nats $(BIN)/nats-server-current $(BIN)/servers/.unpacked $(CLIENTS)/node_modules/.package-lock.json
 
 # Quiet where everything is there; else as root, or through sudo.
 .PHONY: packages
@@ -141,6 +142,9 @@ $(BIN)/nfpm:
 
 $(BIN)/apidiff:
 	@GOBIN=$(BIN) go install $(APIDIFF)
+
+$(BIN)/pebble:
+	@GOBIN=$(BIN) go install $(PEBBLE)
 
 $(BIN)/nats:
 	@GOBIN=$(BIN) go install $(NATS)

@@ -12,7 +12,7 @@ import (
 // may import each other; cmd may import everything.
 var mayImport = map[string][]string{
 	"freshet/cmd":                      {"*"},
-	"freshet/cmd/freshet/node":         {"freshet/cmd/freshet/feeds", "freshet/cmd/freshet/config", "freshet/cmd/freshet/upgrade", "freshet/cluster/...", "freshet/origin/sse", "freshet/relay/...", "freshet/ringbuf", "github.com/prometheus/..."},
+	"freshet/cmd/freshet/node":         {"freshet/cmd/freshet/internal/...", "freshet/cmd/freshet/feeds", "freshet/cmd/freshet/config", "freshet/cmd/freshet/upgrade", "freshet/cluster/...", "freshet/origin/sse", "freshet/relay/...", "freshet/ringbuf", "github.com/prometheus/..."},
 	"freshet/cmd/freshet/feeds":        {"freshet/cmd/freshet/config", "freshet/cluster/...", "freshet/origin/...", "freshet/relay/...", "freshet/ringbuf", "github.com/prometheus/...", "github.com/quic-go/..."},
 	"freshet/cmd/freshet/config":       {"freshet/origin/sse", "go.yaml.in/yaml/v3"},
 	"freshet/cmd/freshet/child":        {},

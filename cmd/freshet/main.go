@@ -21,7 +21,8 @@
 // "freshet check FILE" prints every mistake in a file, with its line.
 //
 // Commands that talk to a relay find it by -url or FRESHET_URL, and send FRESHET_TOKEN as
-// bearer token. Those that ask its admin listener find that by -admin or FRESHET_ADMIN.
+// bearer token. Those that ask its admin listener find that by -admin or FRESHET_ADMIN,
+// and send FRESHET_ADMIN_TOKEN.
 //
 // # Signals
 //
@@ -60,7 +61,7 @@ import (
 
 // commands stand in the order in which help lists them.
 var commands = cli.Commands{
-	runCommand, demoCommand, publishCommand, tailCommand, topCommand, clusterCommand, healthCommand,
+	runCommand, demoCommand, publishCommand, tailCommand, topCommand, topicsCommand, clusterCommand, healthCommand,
 	keyCommand, tokenCommand, revokeCommand, reloadCommand, historyCommand, checkCommand, feedCommand, configCommand, versionCommand,
 }
 

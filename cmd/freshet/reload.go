@@ -31,7 +31,7 @@ and certificate files are read again. The environment of the relay is that of it
 		return cli.WithoutArguments(func(ctx context.Context, t *cli.Terminal) error {
 			var done node.Reloaded
 			err := relay.Post(ctx, t, "/reload", &done)
-			if pid, _ := strconv.Atoi(t.Variable("MAINPID")); pid > 0 && errors.Is(err, admin.ErrNoAnswer) {
+			if pid, _ := strconv.Atoi(t.Variable("MAINPID")); pid > 0 && (errors.Is(err, admin.ErrNoAnswer) || errors.Is(err, admin.ErrUnauthorized)) {
 				return reloadBySignal(t, relay, pid)
 			}
 			if err != nil {
@@ -43,7 +43,7 @@ and certificate files are read again. The environment of the relay is that of it
 	},
 }
 
-// reloadBySignal serves systemd's ExecReload when listen.admin is off or has just been changed. A
+// reloadBySignal serves systemd's ExecReload when listen.admin is off, or it or its token is new. A
 // signal has no response, so the configuration is checked first.
 func reloadBySignal(t *cli.Terminal, relay *cli.Admin, pid int) error {
 	if _, err := relay.Config(t); err != nil {
@@ -53,6 +53,6 @@ func reloadBySignal(t *cli.Terminal, relay *cli.Admin, pid int) error {
 	if err != nil {
 		return err
 	}
-	t.Say("no admin listener responds: sending SIGHUP; the relay logs the result")
+	t.Say("the admin listener is unreachable or has another token: sending SIGHUP; the relay logs the result")
 	return process.Signal(syscall.SIGHUP)
 }

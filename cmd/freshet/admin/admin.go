@@ -25,6 +25,16 @@ const (
 // ErrNoAnswer is in the error of a request that no relay answered.
 var ErrNoAnswer = errors.New("no relay answers")
 
+// ErrUnauthorized is in the error of a request without the relay's admin token.
+var ErrUnauthorized = errors.New("unauthorized")
+
+type tokenKey struct{}
+
+// WithToken returns a context whose requests send the admin token; "" = none.
+func WithToken(ctx context.Context, token string) context.Context {
+	return context.WithValue(ctx, tokenKey{}, token)
+}
+
 // Get reads what the admin listener at the URL relay has at path. It decodes JSON into answer, or writes everything to answer
 // if that is an io.Writer. The error for a refusal is the reason that the relay gives.
 func Get(ctx context.Context, relay, path string, answer any) error {
@@ -61,6 +71,9 @@ func ask(ctx context.Context, method, relay, path string, answer any) error {
 	if err != nil {
 		return err
 	}
+	if token, _ := ctx.Value(tokenKey{}).(string); token != "" {
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		if failed, ok := errors.AsType[*url.Error](err); ok {
@@ -72,6 +85,9 @@ func ask(ctx context.Context, method, relay, path string, answer any) error {
 	body, err := io.ReadAll(io.LimitReader(response.Body, answerLimit))
 	if err != nil {
 		return fmt.Errorf("%s%s: %w", relay, path, err)
+	}
+	if response.StatusCode == http.StatusUnauthorized {
+		return fmt.Errorf("%w: %w", ErrUnauthorized, refusal(relay+path, response, body))
 	}
 	if response.StatusCode >= 300 {
 		return refusal(relay+path, response, body)

@@ -26,23 +26,28 @@ type Admin struct{ url, file string }
 // DefineAdmin declares -admin and -config.
 func DefineAdmin(flags *flag.FlagSet) *Admin {
 	a := &Admin{}
-	flags.StringVar(&a.url, "admin", "", "the `URL` of a relay's admin listener (or FRESHET_ADMIN; default "+defaultAdmin+")")
+	flags.StringVar(&a.url, "admin", "", "the `URL` of a relay's admin listener (or FRESHET_ADMIN; default "+defaultAdmin+"); its token is FRESHET_ADMIN_TOKEN")
 	flags.StringVar(&a.file, "config", "", "without -admin, use listen.admin of this configuration `FILE` (or FRESHET_CONFIG)")
 	return a
 }
 
 // Get reads an answer; see admin.Get.
 func (a *Admin) Get(ctx context.Context, t *Terminal, path string, answer any) error {
-	return a.ask(t, path, func(relay string) error { return admin.Get(ctx, relay, path, answer) })
+	return a.ask(ctx, t, path, func(ctx context.Context, relay string) error { return admin.Get(ctx, relay, path, answer) })
 }
 
 // Post is Get with the method POST.
 func (a *Admin) Post(ctx context.Context, t *Terminal, path string, answer any) error {
-	return a.ask(t, path, func(relay string) error { return admin.Post(ctx, relay, path, answer) })
+	return a.ask(ctx, t, path, func(ctx context.Context, relay string) error { return admin.Post(ctx, relay, path, answer) })
 }
 
-func (a *Admin) ask(t *Terminal, path string, do func(relay string) error) error {
+func (a *Admin) ask(ctx context.Context, t *Terminal, path string, do func(ctx context.Context, relay string) error) error {
 	relay := strings.TrimRight(cmp.Or(a.url, t.Variable("FRESHET_ADMIN")), "/")
+	token := strings.TrimSpace(t.Variable("FRESHET_ADMIN_TOKEN"))
+	if token == "" && (relay == "" || a.file != "") { // an implicit configuration's token goes to its own relay only
+		c, _ := a.Config(t) // see configured
+		token = c.Listen.AdminToken
+	}
 	if relay == "" {
 		var err error
 		if relay, err = a.configured(t, path); err != nil {
@@ -52,7 +57,10 @@ func (a *Admin) ask(t *Terminal, path string, do func(relay string) error) error
 	if !isURL(relay) {
 		return Misuse("-admin %q is not a URL of the form http://HOST:PORT", relay)
 	}
-	err := do(relay)
+	err := do(admin.WithToken(ctx, token), relay)
+	if errors.Is(err, admin.ErrUnauthorized) {
+		return fmt.Errorf("%w; set FRESHET_ADMIN_TOKEN", err)
+	}
 	if errors.Is(err, admin.ErrNoAnswer) {
 		return fmt.Errorf("%w; its admin listener is chosen with -admin URL", err)
 	}

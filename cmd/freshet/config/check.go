@@ -16,7 +16,10 @@ import (
 // check finds wrong values, and settings that do not go together.
 func (l *loader) check() {
 	l.checkListen()
+	l.checkAdminToken()
 	l.checkTLS()
+	l.checkKeyPairs()
+	l.checkACME()
 	l.checkAmounts()
 	l.checkWords()
 	l.checkAccess()
@@ -143,9 +146,9 @@ func (l *loader) checkTLS() {
 		l.complain("tls.key", "needs tls.cert too")
 	case t.SelfSigned.On && t.Cert != "":
 		l.complain("tls.self_signed", "goes without tls.cert and tls.key: there is one certificate")
-	case l.config.Listen.Public != "" && t.Cert == "" && !t.SelfSigned.On:
+	case l.config.Listen.Public != "" && !t.On():
 		l.complain("listen.public", "needs a certificate: set tls.cert and tls.key, or tls.self_signed")
-	case l.config.Listen.Public == "" && !decided && (t.Cert != "" || t.SelfSigned.On):
+	case l.config.Listen.Public == "" && !decided && t.On():
 		l.complain("tls", "a certificate, and no listener to show it: set listen.public, like :8443, or to off")
 	}
 }

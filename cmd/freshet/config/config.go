@@ -65,6 +65,7 @@ type Listen struct {
 	Admin          string `key:"admin"`
 
 	AdminHosts []string `key:"admin_hosts"` // names it is reached by, besides localhost and addresses
+	AdminToken string   `key:"admin_token"` // for all of Admin but health and metrics; empty: none
 
 	Health bool `key:"health"` // /healthz and /readyz on Public and Plain too
 
@@ -78,6 +79,9 @@ type TLS struct {
 	Cert       string     `key:"cert"` // file, PEM
 	Key        string     `key:"key"`  // file, PEM
 	SelfSigned SelfSigned `key:"self_signed"`
+
+	Certificates []KeyPair `key:"certificates"` // more of them, selected by SNI
+	ACME         ACME      `key:"acme"`
 }
 
 // Topics bounds what is kept of each topic, and for how long.

@@ -10,7 +10,7 @@ import (
 
 // restrictions are the settings that turn an access check off when they are empty. An empty variable
 // is usually a secret that failed to load, so it must not empty one of them.
-var restrictions = []string{"access.secret", "access.keys", "access.ask", "access.issuer", "access.audience"}
+var restrictions = []string{"access.secret", "access.keys", "access.ask", "access.issuer", "access.audience", "listen.admin_token"}
 
 // grantPath matches the settings that grant access to a topic pattern.
 var grantPath = regexp.MustCompile(`^(publish\.tokens\[\d+\]\.topics|access\.public|access\.read)\[\d+\]$`)

@@ -29,6 +29,8 @@ listen:
   health: false               # true: /healthz and /readyz on the public and the plain listener too, for load balancers that check the
                               # port that they send viewers to
   admin_hosts: []             # names of the admin listener, besides localhost, IP addresses and names without a dot
+  admin_token: ""             # bearer token for all of the admin listener but health and metrics, at least 16 characters. It also
+                              # grants read access to every topic there. "": no authentication, and no access to events
   proxies: []                 # addresses and networks of proxies and load balancers before the relay, like 10.0.0.0/8. The relay
                               # believes what they say about their clients, by the PROXY protocol (1 and 2), X-Forwarded-For or
                               # Forwarded. Limits and logs are then about the client: the last in the chain that is not listed
@@ -39,6 +41,13 @@ tls:
   key: ""                     # PEM file with its private key
   self_signed: false          # true: make a certificate for localhost; or a list of names: for them too. It is kept for the next
                               # start, in freshet/self-signed.pem below the user's configuration folder (~/.config)
+  certificates: []            # more certificates, selected by SNI and reloaded like cert. Example: [{cert: b.pem, key: b.key}]
+  acme:                       # automatic certificates, for a single relay or a mirror
+    domains: []               # port 443 of each must reach listen.public. Setting this accepts the CA's terms of service; []: off
+    dir: ""                   # a persistent folder for the account key and the certificates; required with domains
+    email: ""                 # contact address of the account
+    url: https://acme-v02.api.letsencrypt.org/directory # the CA's directory
+    ca: ""                    # PEM file with additional roots to trust for url, for a private CA
 
 topics:                       # what is kept of each topic, for clients that reconnect
   events: 4096                # at most this many events (262144 is the most in a cluster) ...

@@ -88,6 +88,8 @@ func setText(v reflect.Value, text string) error {
 		return set(target, parseList, text)
 	case *[]Feed:
 		return set(target, parseFeeds, text)
+	case *[]KeyPair:
+		return set(target, parseKeyPairs, text)
 	case **Rules:
 		return set(target, parseRules, text)
 	case **int, **Bytes, **time.Duration:

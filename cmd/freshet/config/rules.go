@@ -53,22 +53,25 @@ func (d *document) rules(path string, node *yaml.Node) *Rules {
 	return (*Rules)(&rules)
 }
 
-// parseRules reads the rules of a flag or a variable, which are YAML, too.
 func parseRules(text string) (*Rules, error) {
-	const example = "write it like [{match: chat/*, age: 30d}]"
+	return parseYAML(text, "rules", "[{match: chat/*, age: 30d}]", (*document).rules)
+}
+
+// parseYAML reads a structured setting from a flag or a variable, where it is YAML, too.
+func parseYAML[T any](text, name, example string, read func(*document, string, *yaml.Node) T) (none T, _ error) {
 	var root yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &root); err != nil {
-		return nil, fmt.Errorf("%w: %s", err, example)
+		return none, fmt.Errorf("%w: write it like %s", err, example)
 	}
 	if len(root.Content) == 0 || isNull(root.Content[0]) {
-		return nil, nil
+		return none, nil
 	}
 	d := &document{loader: &loader{config: &Config{}, origin: map[string]string{}}}
-	rules := d.rules("rules", root.Content[0])
+	value := read(d, name, root.Content[0])
 	if len(d.problems) > 0 {
-		return nil, fmt.Errorf("%s: %s", d.problems[0].Key, d.problems[0].Text)
+		return none, fmt.Errorf("%s: %s", d.problems[0].Key, d.problems[0].Text)
 	}
-	return rules, nil
+	return value, nil
 }
 
 // setOptional is setText for a pointer, which is nil while the setting is absent.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -15,6 +16,7 @@ type Census struct {
 	Feed   string  `json:"feed"`
 	Lag    float64 `json:"lag"`              // for how many seconds the relay has been behind the origin; 0 for templates
 	Topics int     `json:"topics,omitempty"` // how many topics of a template are pulled now
+	Status string  `json:"status,omitempty"` // up, connecting or down; of a template, that of its worst topic
 }
 
 // Census lists the feeds that this relay pulls now, by name.
@@ -30,8 +32,29 @@ func (f *Feeds) Census() []Census {
 	for source, topics := range f.demand.pulled() {
 		list = append(list, Census{Feed: source.Name, Topics: topics})
 	}
+	troubled := f.outages.statuses()
+	for i := range list {
+		list[i].Status = cmp.Or(troubled[list[i].Feed], "up")
+	}
 	slices.SortFunc(list, func(a, b Census) int { return cmp.Compare(a.Feed, b.Feed) })
 	return list
+}
+
+// statuses returns the Census.Status of each feed that is not up, by name.
+func (o *outages) statuses() map[string]string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	status := map[string]string{}
+	for s, since := range o.pulled {
+		switch {
+		case since.IsZero():
+		case time.Since(since) >= outageDelay:
+			status[s.Feed] = "down"
+		case status[s.Feed] == "":
+			status[s.Feed] = "connecting"
+		}
+	}
+	return status
 }
 
 // pulled returns how many topics are pulled from each source.

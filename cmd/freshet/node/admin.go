@@ -18,15 +18,18 @@ const adminTimeout = 5 * time.Second
 //
 //	GET /cluster                 the members, and the links to them
 //	GET /cluster/topics/{topic}  the owner of a topic, and its state at this relay
-//	GET /                        a page that shows /top over time
+//	GET /                        the admin page, with its files below /assets/
+//	GET /topics                  the topics of the cluster, by prefix
 //	GET /top                     how busy the relays are
 //	POST /revoke                 revokes tokens; see revocations
 //	POST /reload                 reads the configuration again
 //
-// The relay itself has /healthz, /readyz, /metrics and the profiles.
+// The relay itself has /healthz, /readyz, /metrics, /events and the profiles, and checks the token.
 func (n *Node) adminPages() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", serveTopPage)
+	mux.HandleFunc("GET /{$}", servePage)
+	mux.HandleFunc("GET /assets/{file}", servePage)
+	mux.HandleFunc("GET /topics", n.serveTopics)
 	mux.HandleFunc("GET /top", n.serveTop)
 	mux.HandleFunc("GET /cluster", n.serveCluster)
 	mux.HandleFunc("GET /cluster/topics/{topic...}", n.serveTopic)

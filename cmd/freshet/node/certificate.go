@@ -9,18 +9,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"freshet/cmd/freshet/config"
 )
 
 // certificateInterval is how often the files behind a certificate are checked for changes.
 const certificateInterval = 5 * time.Second
 
-// A certificate is the certificate of the public listener. If its files change, it is read again. If that fails, the
+// A certificate is one certificate of the public listener. If its files change, it is read again. If that fails, the
 // old one stays.
 type certificate struct {
 	// Static after construction.
+	setting           string // the section that names the files
 	certFile, keyFile string // "" = self-signed, never read again
 	log               *slog.Logger
 
@@ -47,7 +46,7 @@ func openCertificate(c config.TLS, log *slog.Logger) (*certificate, error) {
 		}
 		return &certificate{current: pair}, nil
 	case c.Cert != "":
-		loaded := &certificate{certFile: c.Cert, keyFile: c.Key, log: log}
+		loaded := &certificate{setting: "tls", certFile: c.Cert, keyFile: c.Key, log: log}
 		if _, err := loaded.reload(true); err != nil {
 			return nil, err
 		}
@@ -56,28 +55,10 @@ func openCertificate(c config.TLS, log *slog.Logger) (*certificate, error) {
 	return nil, nil
 }
 
-// config returns the TLS configuration for a listener with the certificate.
-func (c *certificate) config() *tls.Config {
-	return &tls.Config{
-		MinVersion: tls.VersionTLS12,
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			return c.current, nil
-		},
-	}
-}
-
-// expiry returns a metric for the time when the certificate expires.
-func (c *certificate) expiry() prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "freshet_certificate_expires_timestamp_seconds",
-		Help: "When the certificate of the public listener expires, in seconds since 1970.",
-	}, func() float64 {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return float64(c.current.Leaf.NotAfter.Unix())
-	})
+func (c *certificate) pair() *tls.Certificate {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.current
 }
 
 // reload reads the files if they have changed since the last attempt, or if force is set. It returns true if there is a
@@ -95,7 +76,7 @@ func (c *certificate) reload(force bool) (bool, error) {
 	}
 	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
 	if err != nil {
-		err = fmt.Errorf("tls.cert %s and tls.key %s: %w", c.certFile, c.keyFile, err)
+		err = fmt.Errorf("%s.cert %s and %s.key %s: %w", c.setting, c.certFile, c.setting, c.keyFile, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,11 +91,11 @@ func (c *certificate) reload(force bool) (bool, error) {
 func (c *certificate) stampNow() (fileStamp, error) {
 	cert, err := os.Stat(c.certFile)
 	if err != nil {
-		return fileStamp{}, config.MissingFile("tls.cert", c.certFile, err)
+		return fileStamp{}, config.MissingFile(c.setting+".cert", c.certFile, err)
 	}
 	key, err := os.Stat(c.keyFile)
 	if err != nil {
-		return fileStamp{}, config.MissingFile("tls.key", c.keyFile, err)
+		return fileStamp{}, config.MissingFile(c.setting+".key", c.keyFile, err)
 	}
 	return fileStamp{cert.ModTime(), key.ModTime(), cert.Size(), key.Size()}, nil
 }

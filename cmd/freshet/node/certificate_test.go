@@ -87,7 +87,7 @@ func shows(t *testing.T, c *certificate, name string) bool {
 	defer here.Close()
 	defer there.Close()
 	done := make(chan error, 1)
-	go func() { done <- tls.Server(there, c.config()).Handshake() }()
+	go func() { done <- tls.Server(there, (&certificateSet{local: []*certificate{c}}).config()).Handshake() }()
 	client := tls.Client(here, &tls.Config{ServerName: name, InsecureSkipVerify: true})
 	if err := client.Handshake(); err != nil {
 		t.Fatal(err)
@@ -166,17 +166,16 @@ func TestReloadWithOtherCertificateFiles(t *testing.T) {
 	old.write("relay.test")
 	other.write("relay.test")
 	quiet := slog.New(slog.DiscardHandler)
-	c, err := openCertificate(config.TLS{Cert: old.cert, Key: old.key}, quiet)
+	c, err := openCertificates(config.TLS{Cert: old.cert, Key: old.key}, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}
 	os.Remove(old.cert)
-	r := &reloader{node: &Node{certificate: c, log: quiet}}
-	if err := r.reloadCertificate(config.TLS{Cert: other.cert, Key: other.key}); err != nil {
+	if err := c.reload(config.TLS{Cert: other.cert, Key: other.key}); err != nil {
 		t.Error(err)
 	}
 	for _, gone := range []config.TLS{{Cert: old.cert, Key: old.key}, {Cert: old.cert, Key: other.key}} {
-		if err := r.reloadCertificate(gone); err == nil || !strings.Contains(err.Error(), old.cert) {
+		if err := c.reload(gone); err == nil || !strings.Contains(err.Error(), old.cert) {
 			t.Errorf("%+v: %v", gone, err)
 		}
 	}

@@ -119,7 +119,10 @@ func (l *listeners) url() string {
 // Listen opens the public and the plain listener of c, with TLS if c asks for it, for a server that is not a relay. It
 // also returns the URL for people.
 func Listen(c *config.Config, log *slog.Logger) (open []net.Listener, url string, err error) {
-	cert, err := openCertificate(c.TLS, log)
+	if len(c.TLS.ACME.Domains) > 0 {
+		return nil, "", errors.New("tls.acme is for a single relay or a mirror; use tls.cert and tls.key")
+	}
+	cert, err := openCertificates(c.TLS, log)
 	if err != nil {
 		return nil, "", err
 	}

@@ -17,6 +17,7 @@ import (
 	"freshet/cluster"
 	"freshet/cmd/freshet/config"
 	"freshet/cmd/freshet/feeds"
+	"freshet/cmd/freshet/internal/tickets"
 	"freshet/cmd/freshet/upgrade"
 	"freshet/relay"
 	"freshet/relay/access"
@@ -28,14 +29,15 @@ type Node struct {
 	WhenReady func()
 
 	// Static after construction.
-	relay       *relay.Relay
-	listeners   *listeners
-	feeds       *feeds.Feeds
-	certificate *certificate // nil = no TLS
-	member      *membership
-	revocations *revocations
-	reloader    *reloader               // nil = the configuration is not read again
-	background  []func(context.Context) // other functions that run until the relay has ended
+	relay        *relay.Relay
+	listeners    *listeners
+	feeds        *feeds.Feeds
+	certificates *certificateSet  // nil = no TLS
+	tickets      *tickets.Keyring // nil = session ticket keys are not shared
+	member       *membership
+	revocations  *revocations
+	reloader     *reloader               // nil = the configuration is not read again
+	background   []func(context.Context) // other functions that run until the relay has ended
 	succession
 	metrics *prometheus.Registry
 	dev     bool // anybody may publish
@@ -57,7 +59,7 @@ func Open(c *config.Config, o Options) (*Node, error) {
 	registry.MustRegister(buildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n := &Node{metrics: registry, dev: c.Dev, log: o.Log}
 	var errs [4]error
-	n.certificate, errs[0] = openCertificate(c.TLS, o.Log)
+	n.certificates, errs[0] = openCertificates(c.TLS, o.Log)
 	n.feeds, errs[1] = feeds.Open(c, o.Log, registry)
 	n.member, errs[2] = newMembership(c, o.Log, registry, o.Network)
 	n.listeners, errs[3] = openListeners(c.Listen, o.old)
@@ -80,10 +82,8 @@ func (n *Node) openRelay(c *config.Config, pages http.Handler) (err error) {
 	rc := relayConfig(c)
 	rc.Public, rc.Plain, rc.AdminListener, rc.HTTP3 = n.listeners.public, n.listeners.plain, n.listeners.admin, n.listeners.http3
 	rc.Pages, rc.AdminPages, rc.Log, rc.Metrics = pages, n.adminPages(), n.log, n.metrics
-	if n.certificate != nil {
-		rc.TLS = n.certificate.config()
-		n.metrics.MustRegister(n.certificate.expiry())
-		n.background = append(n.background, n.certificate.watch)
+	if rc.TLS, err = n.openTLS(); err != nil {
+		return err
 	}
 	rc.Logs, rc.Ready, rc.Others = n.member, n.member.ready, n.member.askAudience
 	rc.Upstream, rc.Archive = n.feeds.Upstream(), n.feeds.Archive()
@@ -102,6 +102,9 @@ func (n *Node) openRelay(c *config.Config, pages http.Handler) (err error) {
 		"load":        func(string) any { return n.relay.Subscribers() },
 		"audience":    func(next string) any { return n.relay.Audience(next) },
 		"subscribers": func(topic string) any { return n.relay.SubscribersOf(topic) },
+
+		ticketKeysQuestion: n.answerTicketKeys,
+		topicListQuestion:  n.answerTopicList,
 	}
 	n.rebalance(c)
 	return n.feeds.Join(n.member.Node, n.relay)
@@ -111,10 +114,7 @@ func (n *Node) openRelay(c *config.Config, pages http.Handler) (err error) {
 // listener.
 func Check(c *config.Config) error {
 	quiet := slog.New(slog.DiscardHandler)
-	var certErr error
-	if !c.TLS.SelfSigned.On { // a relay makes that certificate by itself
-		_, certErr = openCertificate(c.TLS, quiet)
-	}
+	certErr := checkCertificates(c.TLS)
 	_, feedsErr := feeds.Open(c, quiet, nil)
 	_, clusterErr := newMembership(c, quiet, nil, nil)
 	_, accessErr := access.New(AccessConfig(c), access.Host{})

@@ -26,6 +26,7 @@ func TestRelayConfigIsComplete(t *testing.T) {
 	c.Access = config.Access{Public: []string{"a"}, Secret: "a", Keys: "a", Issuer: "a", Audience: "a", Cookie: "a", Query: true, Ask: "a", Claim: "a", Read: []string{"a"}}
 	c.Dev = true
 	c.Compress.Except = []string{"c"}
+	c.Listen.AdminToken = "a"
 	c.Listen.AdminHosts = []string{"b"}
 	c.Listen.Proxies = []string{"::1"}
 	c.Listen.HTTP3, c.Listen.HTTP3Advertise, c.Listen.Health = config.HTTP3On, 444, true

@@ -11,6 +11,7 @@ import (
 func relayConfig(c *config.Config) relay.Config {
 	return relay.Config{
 		AdminHosts:   c.Listen.AdminHosts,
+		AdminToken:   c.Listen.AdminToken,
 		Proxies:      c.Listen.Networks(),
 		PublicHealth: c.Listen.Health,
 		InviteAll:    c.Listen.HTTP3 == config.HTTP3On,

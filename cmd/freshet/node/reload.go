@@ -16,7 +16,7 @@ import (
 var Reloadable = []string{
 	"publish.tokens", "access", "cors", "compress.except", "log.level", "log.requests",
 	"feeds", "limits.connections", "limits.subscribers", "limits.publishes", "limits.address_share",
-	"limits.memory", "topics.rules", "topics.ids",
+	"limits.memory", "topics.rules", "topics.ids", "listen.admin_token",
 }
 
 func isReloadable(key string) bool {
@@ -51,7 +51,7 @@ func (r *reloader) reload() (done Reloaded, err error) {
 	if err != nil {
 		return done, err
 	}
-	if err := r.reloadCertificate(c.TLS); err != nil {
+	if err := r.node.certificates.reload(c.TLS); err != nil {
 		return done, err
 	}
 	useFeeds, err := r.node.feeds.Reload(c)
@@ -75,7 +75,9 @@ func (r *reloader) reload() (done Reloaded, err error) {
 			done.Restart = append(done.Restart, key)
 		}
 	}
-	if slices.ContainsFunc(done.Changed, func(key string) bool { return key == "publish.tokens" || strings.HasPrefix(key, "access.") }) {
+	if slices.ContainsFunc(done.Changed, func(key string) bool {
+		return key == "publish.tokens" || key == "listen.admin_token" || strings.HasPrefix(key, "access.")
+	}) {
 		logAccess(r.node.log, c)
 	}
 	inUse := *r.current
@@ -85,20 +87,6 @@ func (r *reloader) reload() (done Reloaded, err error) {
 		r.node.log.Debug("the new settings were not announced yet", "error", err) // gossip repeats it
 	}
 	return done, nil
-}
-
-// reloadCertificate reads the certificate again. Other files than before need a restart, so it only checks them.
-func (r *reloader) reloadCertificate(c config.TLS) error {
-	current := r.node.certificate
-	switch {
-	case current != nil && c.Cert == current.certFile && c.Key == current.keyFile:
-		_, err := current.reload(true)
-		return err
-	case c.SelfSigned.On:
-		return nil
-	}
-	_, err := openCertificate(c, r.node.log)
-	return err
 }
 
 // ServeHTTP answers POST /reload on the admin listener.

@@ -1,7 +1,6 @@
 package node
 
 import (
-	_ "embed"
 	"net/http"
 
 	"freshet/cluster"
@@ -20,20 +19,16 @@ type Census struct {
 	relay.Census
 	Region string         `json:"region"`
 	Feeds  []feeds.Census `json:"feeds"` // the feeds that it pulls
+
+	Version string `json:"version,omitempty"`
+	Memory  int    `json:"memory"` // bytes that count towards MemoryLimit
 }
 
 func (n *Node) census() Census {
-	return Census{Census: n.relay.Census(TopLines), Region: n.member.Region, Feeds: n.feeds.Census()}
-}
-
-//go:embed top.html
-var topPage []byte
-
-// serveTopPage answers with a page that shows the output of "freshet top" over time.
-func serveTopPage(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Cache-Control", "no-cache")
-	_, _ = w.Write(topPage)
+	return Census{
+		Census: n.relay.Census(TopLines), Region: n.member.Region, Feeds: n.feeds.Census(),
+		Version: n.member.Version, Memory: n.member.Usage().Bytes,
+	}
 }
 
 // serveTop answers with the Censuses of all relays.

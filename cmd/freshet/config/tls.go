@@ -1,0 +1,84 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"net/url"
+	"reflect"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// A KeyPair names the PEM files of a certificate chain and its private key.
+type KeyPair struct {
+	Cert string `key:"cert"`
+	Key  string `key:"key"`
+}
+
+// ACME obtains certificates from a CA such as Let's Encrypt.
+type ACME struct {
+	Domains []string `key:"domains"` // none: off
+	Dir     string   `key:"dir"`     // for the account key and the certificates
+	Email   string   `key:"email"`
+	URL     string   `key:"url"` // of the CA's directory
+	CA      string   `key:"ca"`  // file, PEM: trusted for URL besides the system's roots
+}
+
+// On reports whether any certificate is configured.
+func (t TLS) On() bool {
+	return t.Cert != "" || t.SelfSigned.On || len(t.Certificates) > 0 || len(t.ACME.Domains) > 0
+}
+
+func (d *document) keyPairs(path string, node *yaml.Node) (pairs []KeyPair) {
+	list(d, path, node, &pairs, func(path string, item *yaml.Node) (pair KeyPair) {
+		d.section(path, item, reflect.ValueOf(&pair).Elem())
+		return pair
+	})
+	if len(pairs) == 0 {
+		return nil
+	}
+	return pairs
+}
+
+func parseKeyPairs(text string) ([]KeyPair, error) {
+	return parseYAML(text, "certificates", "[{cert: a.pem, key: a.key}]", (*document).keyPairs)
+}
+
+func (l *loader) checkKeyPairs() {
+	for i, pair := range l.config.TLS.Certificates {
+		if pair.Cert == "" || pair.Key == "" {
+			l.complain(fmt.Sprintf("tls.certificates[%d]", i), "needs both cert and key")
+		}
+	}
+}
+
+var domainName = regexp.MustCompile(`^[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})+$`)
+
+func (l *loader) checkACME() {
+	a := &l.config.TLS.ACME
+	if u, err := url.Parse(a.URL); err != nil || u.Scheme != "https" || u.Host == "" {
+		l.complain("tls.acme.url", fmt.Sprintf("%q is not an https URL", a.URL))
+	}
+	if len(a.Domains) == 0 {
+		if a.Dir != "" || a.Email != "" || a.CA != "" {
+			l.complain("tls.acme", "has no effect without tls.acme.domains")
+		}
+		return
+	}
+	for i, written := range a.Domains {
+		name := strings.TrimSuffix(strings.ToLower(written), ".")
+		if _, err := netip.ParseAddr(name); err == nil || !domainName.MatchString(name) {
+			l.complain(fmt.Sprintf("tls.acme.domains[%d]", i),
+				fmt.Sprintf("%q is not a domain like events.example.com: no wildcard, address or port, and Punycode for Unicode", written))
+		}
+		a.Domains[i] = name
+	}
+	if l.config.Cluster.On() {
+		l.complain("tls.acme.domains", "is for a single relay or a mirror: in a cluster the CA's challenge may reach another relay; use tls.cert and tls.key")
+	}
+	if a.Dir == "" {
+		l.complain("tls.acme.domains", "needs tls.acme.dir, a persistent folder for the account key and the certificates")
+	}
+}

@@ -1,0 +1,70 @@
+package node
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"freshet/cluster"
+	"freshet/cmd/freshet/internal/catalog"
+	"freshet/origin/sse"
+)
+
+const topicListQuestion = "topic-list"
+
+// serveTopics responds with a page of the cluster's topics.
+func (n *Node) serveTopics(w http.ResponseWriter, r *http.Request) {
+	q, err := catalog.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		writeProblem(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	lists := map[string][]catalog.Topic{}
+	peers := n.member.PeerNames()
+	if len(peers) > 0 {
+		lists = cluster.Ask[[]catalog.Topic](r.Context(), n.member.Node, func(string) string { return topicListQuestion + "/" + q.Encode() })
+	}
+	if lists[n.member.Name], err = n.localTopics(r.Context(), q); err != nil {
+		writeProblem(w, http.StatusServiceUnavailable, err.Error())
+		return
+	}
+	page := catalog.Merge(lists, q.Limit)
+	page.Missing = slices.DeleteFunc(peers, func(name string) bool { return lists[name] != nil })
+	slices.Sort(page.Missing)
+	writeJSON(w, http.StatusOK, page)
+}
+
+func (n *Node) answerTopicList(query string) any {
+	q, err := catalog.ParseQuery(query)
+	if err != nil {
+		return nil
+	}
+	list, err := n.localTopics(context.Background(), q)
+	if err != nil {
+		return nil
+	}
+	return list
+}
+
+// localTopics returns this relay's input to catalog.Merge, never nil. Logs sort as their topics do.
+func (n *Node) localTopics(ctx context.Context, q catalog.Query) ([]catalog.Topic, error) {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	summaries, err := n.member.Summaries(ctx, sse.LogName(q.Prefix), sse.LogName(q.After), q.Limit+1)
+	list := make([]catalog.Topic, len(summaries))
+	for i, s := range summaries {
+		name := sse.TopicOfLog(s.Log)
+		list[i] = catalog.Topic{
+			Topic: name, Events: s.Events, Keys: s.Keys, Bytes: s.Bytes, Viewers: n.relay.SubscribersOf(name),
+			Rule: s.Rule, Partial: s.Partial, Ended: s.Ended,
+		}
+		if s.Owned && !n.member.Alone {
+			list[i].Owner = n.member.Name
+		}
+		if !s.LastEvent.IsZero() {
+			list[i].Age = new(float64(max(0, time.Since(s.LastEvent).Milliseconds())) / 1000)
+		}
+	}
+	return list, err
+}

@@ -1,0 +1,50 @@
+// Requests to the admin listener.
+
+/** The key of the admin token in sessionStorage. */
+export const tokenKey = "freshet.admin_token";
+
+const timeout = 15_000;
+
+/** Aborted when the relay responds 401. All polling ends then. */
+export const session = new AbortController();
+
+/**
+ * @param {string} path @param {Record<string, string>} [query]
+ * @returns {Promise<unknown>} the JSON body; null after a 204
+ */
+export async function get(path, query) {
+  const token = sessionStorage.getItem(tokenKey);
+  const response = await fetch(`${path}?${new URLSearchParams(query)}`, {
+    headers: token ? { Authorization: `Bearer ${token}` } : {},
+    cache: "no-store",
+    signal: AbortSignal.timeout(timeout),
+  });
+  if (response.status === 401) session.abort();
+  if (response.ok) return response.status === 204 ? null : response.json();
+  const problem = await response.json().catch(() => ({}));
+  throw new Error(problem.detail ?? `status ${response.status}`);
+}
+
+/**
+ * Loads and shows something now, and again at an interval.
+ * @template T
+ * @param {number} interval in milliseconds
+ * @param {() => Promise<T>} load @param {(result: T) => void} show @param {(message: string) => void} fail
+ * @returns {() => void} stops polling, and discards a response that is in flight
+ */
+export function poll(interval, load, show, fail) {
+  let stopped = false;
+  const active = () => !stopped && !session.signal.aborted;
+  (async () => {
+    while (active()) {
+      try {
+        const result = await load();
+        if (active()) show(result);
+      } catch (error) {
+        if (active()) fail(error instanceof Error ? error.message : String(error));
+      }
+      await new Promise(resolve => setTimeout(resolve, interval));
+    }
+  })();
+  return () => { stopped = true; };
+}

@@ -1,0 +1,79 @@
+// The state and the newest events of the topic in the URL's fragment. Polling bounds the page's
+// work however fast the topic is, and a changed token takes effect at once.
+
+import { get, poll, session } from "./api.js";
+import { $, element, input, number, pill, table } from "./view.js";
+
+/**
+ * @typedef {{id?: string, event?: string, key?: string, remove?: boolean, data?: string}} TopicEvent
+ * @typedef {{events: TopicEvent[], more?: boolean, partial?: unknown, ended?: unknown, source?: unknown}} Page
+ */
+
+const interval = 500, stateRows = 200, tailRows = 50, maxCharacters = 2000;
+const dialog = /** @type {HTMLDialogElement} */ ($("inspector"));
+let stop = () => {};
+
+export function startInspector() {
+  window.onhashchange = open;
+  dialog.onclose = () => {
+    stop();
+    history.replaceState(null, "", location.pathname);
+  };
+  $("dismiss").onclick = () => dialog.close();
+  open();
+}
+
+function open() {
+  if (session.signal.aborted) return;
+  const topic = new URLSearchParams(location.hash.slice(1)).get("topic");
+  if (!topic) return dialog.close();
+  $("inspected").textContent = topic;
+  $("inspectorNotice").textContent = input("keys").value = "";
+  $("contents").hidden = true;
+  $("keys").oninput = () => follow(topic);
+  dialog.showModal();
+  follow(topic);
+}
+
+/** @param {string} topic */
+function follow(topic) {
+  const keys = input("keys").value.trim();
+  /** @param {string} from @returns {Promise<Page>} */
+  const read = async from => {
+    const page = await get("events", { topic, from, format: "json", limit: String(stateRows), ...(keys ? { keys } : {}) });
+    return /** @type {Page | null} */ (page) ?? { events: [], ended: true };
+  };
+  stop();
+  stop = poll(interval, () => Promise.all([read("state"), read(`-${tailRows}`)]), show, message => {
+    $("inspectorNotice").textContent = `Cannot read this topic: ${message}`;
+    $("contents").hidden = true;
+  });
+  $("pause").textContent = "Pause";
+  $("pause").onclick = () => {
+    stop();
+    $("pause").textContent = "Resume";
+    $("pause").onclick = () => follow(topic);
+  };
+}
+
+/** @param {[Page, Page]} pages */
+function show([state, tail]) {
+  const values = state.events.toSorted((a, b) => (a.key ?? "").localeCompare(b.key ?? ""));
+  table("state", ["Key", "Value"], values.map(e => [e.key ?? "–", data(e)]), "No state.");
+  table("tail", ["ID", "Type", "Key", "Data"],
+    tail.events.toReversed().map(e => [e.id ?? "", e.event ?? "message", e.key ?? "–", data(e)]), "No events.");
+  $("contents").hidden = false;
+  $("inspectorNotice").textContent = [
+    state.partial && "The state is partial: it has lost keys.",
+    state.more && `Showing ${number(values.length)} values; filter by key to see others.`,
+    tail.more && "The newest events do not fit into one response; use freshet tail.",
+    tail.source && "The topic's source is down.",
+    tail.ended && "The topic has ended.",
+  ].filter(Boolean).join(" ");
+}
+
+/** @param {TopicEvent} event */
+function data({ remove, data = "" }) {
+  if (remove) return pill("removed", "warning");
+  return element("code", data.length > maxCharacters ? `${data.slice(0, maxCharacters)}…` : data);
+}

@@ -1,0 +1,159 @@
+// Load, relays and feeds, from GET /top. Rates are differences between two samples.
+
+import { get, poll } from "./api.js";
+import { $, bytes, duration, element, number, pill, table, topicLink } from "./view.js";
+
+/**
+ * @typedef {object} Census One relay. An older release omits the optional fields.
+ * @property {string} time
+ * @property {string} ready why it is not ready; "" if it is
+ * @property {string} region
+ * @property {string} [version]
+ * @property {number} [memory]
+ * @property {number} [memory_limit]
+ * @property {number} subscribers
+ * @property {number} deliveries
+ * @property {number} timed
+ * @property {number} delay
+ * @property {number} topic_count
+ * @property {Record<string, number>} refused
+ * @property {{topic: string, subscribers: number, head: number, epoch: number}[]} topics
+ * @property {{client: string, taken: number}[]} clients
+ * @property {{client: string, topic: string, seconds: number}[] | null} slow
+ * @property {{feed: string, lag: number, topics?: number, status?: string}[] | null} feeds
+ */
+/** @typedef {{name: string, now: Census, before: Census, first: Census}} Relay */
+
+const interval = 2000, chartPoints = 900, lookback = 600_000, topRows = 12;
+/** @type {{time: number, relays: Map<string, Census>}[]} */
+const samples = [];
+/** @type {Record<string, number[]>} */
+const charts = { viewers: [], deliveries: [], delay: [] };
+
+export function startOverview() {
+  poll(interval, () => /** @type {Promise<Record<string, Census>>} */ (get("top")), show, message => {
+    $("dashboard").hidden = false;
+    $("health").replaceChildren(pill("disconnected", "bad"));
+    $("trouble").textContent = `The relay does not respond (${message}). The figures below are stale.`;
+  });
+}
+
+/** The increase of a counter; 0 after a restart. @param {number} before @param {number} now */
+const increase = (before, now) => Math.max(0, now - before);
+/** Seconds between the last two samples, by the relay's clock. @param {Relay} r */
+const elapsed = r => Math.max(1, Date.parse(r.now.time) - Date.parse(r.before.time)) / 1000;
+/** @param {Relay} r */
+const deliveryRate = r => increase(r.before.deliveries, r.now.deliveries) / elapsed(r);
+
+/** @param {Record<string, Census>} response */
+function show(response) {
+  const entries = Object.entries(response);
+  samples.push({ time: Date.now(), relays: new Map(entries) });
+  while (Date.now() - samples[0].time > lookback) samples.shift();
+  const relays = entries.map(([name, now]) => ({
+    name, now,
+    before: samples.at(-2)?.relays.get(name) ?? now,
+    first: samples.find(s => s.relays.has(name))?.relays.get(name) ?? now,
+  }));
+  const seen = new Set(samples.flatMap(s => [...s.relays.keys()]));
+  showRelays(relays, [...seen].filter(name => !Object.hasOwn(response, name)));
+  showCharts(relays);
+  showFeeds(relays);
+  showTopTopics(relays);
+  showClients(relays);
+  showRejections(relays);
+  $("dashboard").hidden = false;
+  document.title = `${$("viewers").textContent} viewers · freshet admin`;
+}
+
+/** @param {Relay[]} relays */
+function showCharts(relays) {
+  /** @param {(r: Relay) => number} value */
+  const sum = value => relays.reduce((total, r) => total + value(r), 0);
+  draw("viewers", sum(r => r.now.subscribers));
+  draw("deliveries", sum(deliveryRate));
+  const timed = sum(r => increase(r.before.timed, r.now.timed));
+  draw("delay", timed ? 1000 * sum(r => increase(r.before.delay, r.now.delay)) / timed : charts.delay.at(-1) ?? 0);
+}
+
+/** @param {string} id @param {number} value */
+function draw(id, value) {
+  const line = charts[id];
+  if (line.push(value) > chartPoints) line.shift();
+  $(id).textContent = id === "delay" ? value.toFixed(1) : number(value);
+  const max = Math.max(1, ...line), step = 900 / Math.max(1, line.length - 1);
+  const points = line.map((v, i) => `L${i ? i * step : -9} ${86 - 80 * v / max}`);
+  $(`${id}Line`).setAttribute("d", `M-9 99 ${points.join(" ")} H909 V99 Z`); // closed outside the view box
+}
+
+/** @param {Relay[]} relays @param {string[]} missing */
+function showRelays(relays, missing) {
+  table("relays", ["Relay", "Region", "Version", "Viewers", "Deliveries/s", "Topics", "Topic memory", "Status"], relays.map(r => [
+    r.name, r.now.region || "–", r.now.version ?? "older release", number(r.now.subscribers), number(deliveryRate(r)),
+    number(r.now.topic_count), memoryGauge(r.now), r.now.ready ? pill("not ready", "bad") : pill("ready", "good"),
+  ]));
+  const problems = [
+    ...missing.map(name => `${name} does not respond`),
+    ...relays.filter(r => r.now.ready).map(r => `${r.name} is not ready: ${r.now.ready}`),
+  ];
+  const total = relays.length + missing.length;
+  $("trouble").textContent = problems.join("; ");
+  $("health").replaceChildren(pill(`${total - problems.length}/${total} ready`, problems.length ? "warning" : "good"));
+}
+
+/** @param {Census} census */
+function memoryGauge({ memory = 0, memory_limit: limit }) {
+  if (!limit) return "–";
+  const gauge = Object.assign(element("span"), { className: "gauge" });
+  gauge.style.setProperty("--used", `${Math.ceil(100 * memory / limit)}%`);
+  return element("span", `${bytes(memory)} of ${bytes(limit)}`, gauge);
+}
+
+/** @param {Relay[]} relays */
+function showFeeds(relays) {
+  const feeds = relays.flatMap(r => (r.now.feeds ?? []).map(f => ({ ...f, relay: r.name })))
+    .sort((a, b) => Number(a.status === "up") - Number(b.status === "up") || a.feed.localeCompare(b.feed));
+  $("feedsSection").hidden = feeds.length === 0;
+  table("feeds", ["Feed", "Lag", "On-demand topics", "Relay", "Status"], feeds.map(f => [
+    f.feed, f.topics ? "–" : duration(f.lag), f.topics ? number(f.topics) : "–", f.relay,
+    f.status ? pill(f.status, f.status === "up" ? "good" : f.status === "down" ? "bad" : "warning") : "–",
+  ]));
+}
+
+/** @param {Relay[]} relays */
+function showTopTopics(relays) {
+  /** @type {Map<string, {viewers: number, rate: number}>} */
+  const topics = new Map();
+  for (const r of relays) {
+    for (const t of r.now.topics) {
+      const old = r.before.topics.find(o => o.topic === t.topic && o.epoch === t.epoch) ?? t;
+      const { viewers, rate } = topics.get(t.topic) ?? { viewers: 0, rate: 0 };
+      // Every relay sees all events of a topic, so rates do not add up.
+      topics.set(t.topic, { viewers: viewers + t.subscribers, rate: Math.max(rate, increase(old.head, t.head) / elapsed(r)) });
+    }
+  }
+  table("topics", ["Topic", "Viewers", "Events/s"], [...topics].sort(([, a], [, b]) => b.viewers - a.viewers)
+    .slice(0, topRows).map(([name, t]) => [topicLink(name), number(t.viewers), t.rate.toFixed(1)]));
+}
+
+/** @param {Relay[]} relays */
+function showClients(relays) {
+  const clients = relays.flatMap(r => r.now.clients.map(c => ({ ...c, relay: r.name })));
+  table("clients", ["Client", "Viewers", "Relay"], clients.sort((a, b) => b.taken - a.taken)
+    .slice(0, topRows).map(c => [c.client.replace("/32", ""), number(c.taken), c.relay]));
+  const slow = relays.flatMap(r => (r.now.slow ?? []).map(s => ({ ...s, relay: r.name })));
+  table("slow", ["Client", "Topic", "Stalled for", "Relay"], slow.sort((a, b) => b.seconds - a.seconds)
+    .slice(0, topRows).map(s => [s.client, s.topic || "–", duration(s.seconds), s.relay]));
+}
+
+/** @param {Relay[]} relays */
+function showRejections(relays) {
+  /** @type {Map<string, number>} */
+  const counts = new Map();
+  for (const r of relays) {
+    for (const [limit, n] of Object.entries(r.now.refused)) {
+      counts.set(limit, (counts.get(limit) ?? 0) + increase(r.first.refused[limit] ?? 0, n));
+    }
+  }
+  table("refused", ["Limit", "Rejections"], [...counts].filter(([, n]) => n > 0).map(([limit, n]) => [`limits.${limit}`, number(n)]));
+}
