@@ -104,6 +104,7 @@ func (r *Relay) Revoke(revoked access.Revocation) error {
 func (r *Relay) checkLogins() {
 	r.topics.CheckLogins()
 	r.publications.Wake()
+	r.notifyMirrors()
 }
 
 // Revocations returns all revocations that this relay knows, for others to Learn.

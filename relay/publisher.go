@@ -27,6 +27,9 @@ func (r *Relay) publisherOf(req *http.Request, query url.Values) publisher {
 
 // authorize decides a publisher's request, see mayPublish.
 func (r *Relay) authorize(ctx context.Context, who publisher, request access.Request) (access.Verdict, *Problem) {
+	if r.isReadOnly() {
+		return readOnly, problemOf(&readOnly)
+	}
 	request.Credentials, request.Client = who.credentials, who.client
 	v, ask := r.access.Decide(request)
 	if ask != nil {

@@ -32,6 +32,7 @@ type Relay struct {
 	sockets     *websocket.Config
 
 	publications push.Wakers // streams that are being published; woken when a token is revoked
+	mirrors      mirrorControls
 
 	audience       *audience.Audience
 	audienceFanout push.Fanout // wakes its readers

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"freshet/relay/clients"
+	"freshet/relay/internal/replication"
 	"freshet/relay/push"
 	"freshet/relay/topic"
 )
@@ -30,6 +31,8 @@ func (r *Relay) subscribe(e push.Engine, w http.ResponseWriter, req *http.Reques
 		if refusal := r.watch(a, query); refusal != nil {
 			a.refuse(refusal)
 		}
+	case a.wanted.Parts[0].Topic == replication.ControlTopic:
+		a.beginControl(r.access.Credentials(a.request, query))
 	default:
 		a.arrive(r.access.Credentials(a.request, query))
 	}
@@ -48,6 +51,10 @@ func (r *Relay) unavailable() *Problem {
 
 // beginStream hands the subscription of an arrival to its engine.
 func (a *arrival) beginStream() *refusal {
+	if a.format.route {
+		a.sendRoute()
+		return nil
+	}
 	parts, sub := a.wanted.Parts, a.subscription
 	for i := range parts {
 		if grant := a.verdicts[i].Load().Grant; grant != nil && parts[i].Pending != nil {
@@ -61,6 +68,9 @@ func (a *arrival) beginStream() *refusal {
 	var stream push.Body
 	if u := a.upgrade; u != nil {
 		stream = u.accept(a.w.Header(), sub.Stream(a.holder, u.session.Encoder()))
+	} else if a.wanted.Mirror {
+		stream = sub.Replicate(a.holder)
+		a.mirrorHeaders()
 	} else {
 		stream = sub.SSE(a.holder, a.format.SSEOptions)
 		a.format.streamHeaders(a.w.Header())

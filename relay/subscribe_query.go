@@ -21,6 +21,7 @@ type format struct {
 	page             *pageRequest // nil = a stream
 	eventSource      bool         // its Accept names text/event-stream, as that of an EventSource does
 	charset          bool         // Content-Type names the charset
+	route            bool         // a mirror asks only where its id leads
 	lastID           string       // "" = none
 }
 
@@ -29,6 +30,9 @@ func (r *Relay) parseSubscription(req *http.Request, query url.Values) (wanted t
 	names, problem := requestTopics(req, query)
 	if problem != nil {
 		return wanted, f, problem
+	}
+	if isFromMirror(query) {
+		return parseMirror(req, query, names)
 	}
 	f.lastID = strings.Clone(lastEventID(req.Header, req.URL.RawQuery))
 	var starts []topic.Start

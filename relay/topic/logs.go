@@ -118,6 +118,7 @@ func (s *Set) LogEnded(name string, erased bool) {
 		t.erased.Store(true)
 	}
 	if t.ended.Swap(true) {
+		t.audience.wake() // mirrors stay for an erasure
 		return
 	}
 	s.background.Go(func() {
@@ -146,6 +147,7 @@ func (s *Set) LogForgotten(name string) {
 	t.end.cancel()
 	t.ring().ReleaseDeflated()
 	t.mu.Unlock()
+	t.audience.wake() // the streams of mirrors end
 	s.unkeep(t)
 }
 

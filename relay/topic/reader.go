@@ -15,6 +15,7 @@ type reader struct {
 	selector
 	backlog
 	ids
+	replica *replicaProgress // nil = the client is no mirror
 
 	live   bool // it has reached the head once, so all later events are new
 	unread unread
@@ -53,6 +54,9 @@ const (
 
 // read offers items to the batch until that is full or nothing is left.
 func (r *reader) read(b *batch) readResult {
+	if r.replica != nil {
+		return r.readReplica(b)
+	}
 	s, result := r.sub, readAgain
 	for result == readAgain {
 		switch log := s.topic.log.Load(); {

@@ -19,6 +19,9 @@ type Request struct {
 	Added *ringbuf.KeySet // those of Keys whose values come first, followed by freshet.keys; nil = none
 	Every time.Duration   // the shortest time between two batches; 0 = no pace
 
+	// Mirror asks for Subscription.Replicate or RouteFrame: one topic, without filter, pace or archive.
+	Mirror bool
+
 	Client  netip.Addr
 	Filters *clients.Quota // limits the memory of filters, in units of FilterUnit; nil = no limit
 }
@@ -93,7 +96,9 @@ func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
 			sub.fail(p, err)
 			continue
 		}
-		p.Pending.ReachBack()
+		if !req.Mirror {
+			p.Pending.ReachBack()
+		}
 		if p.Pending.filter = filterOf(req.Keys); sub.known != nil && p.From.After != "" {
 			p.Pending.filter = sub.known.Filter() // the history of the added keys is not wanted
 		}

@@ -1,0 +1,28 @@
+package mirror
+
+import (
+	"slices"
+	"strings"
+
+	"freshet/ringbuf"
+)
+
+// A Topic is a replica as an operator sees it.
+type Topic struct {
+	Name  string
+	Ring  *ringbuf.Ring // for reading only
+	Ended bool
+}
+
+// Topics returns, sorted by name, the first limit topics that have a prefix and sort behind after.
+func (m *Mirror) Topics(prefix, after string, limit int) (list []Topic) {
+	for _, r := range m.byLastUse() {
+		r.update(func() {
+			if r.name > after && strings.HasPrefix(r.name, prefix) && r.ring != nil && r.refusal == nil {
+				list = append(list, Topic{r.name, r.ring, r.ended})
+			}
+		})
+	}
+	slices.SortFunc(list, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
+	return list[:min(limit, len(list))]
+}

@@ -1,0 +1,216 @@
+// Package mirror makes a relay a read-only copy of other relays, which it only dials.
+//
+//	upstream ── control stream ──▶ control     which upstream is up; revocations
+//	         ── a stream a topic ─▶ pull ─▶ replica ─▶ ring ─▶ topic.Set ─▶ subscribers
+//	         ◀─ route queries ───── resume     for ids whose meaning only the cluster knows
+//
+// A [Mirror] is a relay's Logs and Upstream. A replica is a ring with the positions, ids, commit
+// times and limits of the original, so the relay serves it like any other log. It exists while its
+// topic has subscribers, and for Config.Linger after that. Then it is dropped, because it would
+// miss an erasure. During an outage it is kept.
+//
+// Run owns the goroutines: one for the control stream, one for each replica, and one for each id
+// that is being resolved. Locks are taken in the order Mirror.mu, replica.mu, those of the Set.
+package mirror
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"freshet/relay"
+	"freshet/relay/clients"
+	"freshet/relay/topic"
+	"freshet/ringbuf"
+)
+
+// Config configures a Mirror. Every field must be set, unless its comment says what zero means.
+type Config struct {
+	Of  []string    // base URLs of relays of one cluster, or of its mirrors
+	TLS *tls.Config // nil = the system's roots
+
+	MaxPulls int           // topics that are replicated at once
+	Linger   time.Duration // how long a topic is pulled after its last subscriber has left
+	Forget   time.Duration // how long such a topic is kept during an outage
+
+	Log     *slog.Logger
+	Metrics prometheus.Registerer // nil = none
+}
+
+// A Mirror replicates topics on demand. Its relay needs Topics.Rules, without an Age: retention is
+// the upstream's.
+type Mirror struct {
+	// static after Attach
+	config    Config
+	relay     *relay.Relay
+	topics    *topic.Set
+	upstreams []*upstream
+	pulls     *clients.Quota
+	metrics   metrics
+
+	token atomic.Pointer[string]
+	control
+	memory
+	resumeLimits
+
+	running    context.Context
+	stop       context.CancelFunc // called under mu, so that no goroutine starts afterwards
+	background sync.WaitGroup
+
+	mu       sync.Mutex
+	replicas map[string]*replica // by topic
+}
+
+// New returns a Mirror without a token. Call Attach before Run.
+func New(c Config) *Mirror {
+	m := &Mirror{config: c, replicas: map[string]*replica{}, pulls: clients.NewQuota(c.MaxPulls, clients.DefaultShare)}
+	for _, url := range c.Of {
+		m.upstreams = append(m.upstreams, newUpstream(url, c.TLS))
+	}
+	m.running, m.stop = context.WithCancel(context.Background())
+	m.tried, m.pressure = make(chan struct{}), make(chan struct{}, 1)
+	m.queries = make(chan struct{}, maxQueries)
+	m.link.Store(&link{err: errors.New("no upstream has responded yet"), replaced: make(chan struct{})})
+	m.SetToken("")
+	m.registerMetrics()
+	return m
+}
+
+// Attach connects the mirror to the relay whose Logs and Upstream it is.
+func (m *Mirror) Attach(r *relay.Relay) { m.relay, m.topics = r, r.Topics() }
+
+// SetToken sets the bearer token for new requests; "" = none.
+func (m *Mirror) SetToken(token string) { m.token.Store(&token) }
+
+// SetAddressShare sets the part of Config.MaxPulls that one client can cause.
+func (m *Mirror) SetAddressShare(share float64) { m.pulls.Resize(m.config.MaxPulls, share) }
+
+// tokenFor returns the token with which a topic is pulled. What anybody may read here is pulled
+// anonymously, so that a mirror cannot make a private topic public.
+func (m *Mirror) tokenFor(topic string) string {
+	if !m.relay.NeedsLogin(topic) {
+		return ""
+	}
+	return *m.token.Load()
+}
+
+// Run replicates until ctx ends, and returns nil.
+func (m *Mirror) Run(ctx context.Context) error {
+	m.background.Go(func() { m.runControl(m.running) })
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		select {
+		case now := <-tick.C:
+			m.sweep(now)
+		case <-m.pressure:
+			m.freeMemory()
+		case <-ctx.Done():
+		}
+	}
+	m.mu.Lock()
+	m.stop()
+	m.mu.Unlock()
+	m.background.Wait()
+	for _, u := range m.upstreams {
+		u.close()
+	}
+	return nil
+}
+
+// Pulls implements topic.Upstream.
+func (*Mirror) Pulls(string) bool { return true }
+
+// Follow implements topic.Upstream. It returns when the upstream refuses the topic, so that new
+// subscribers are refused, too.
+func (m *Mirror) Follow(ctx context.Context, name string, client netip.Addr, _ string, opened func()) error {
+	r, err := m.acquire(name, client)
+	if err != nil {
+		return err
+	}
+	defer m.release(r)
+	for {
+		r.mu.Lock()
+		refusal, complete, changed := r.refusal, r.ring != nil, r.answered.next()
+		r.mu.Unlock()
+		if refusal != nil {
+			return refusal
+		}
+		if complete {
+			opened()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// acquire finds or starts the replica of a topic. The caller must release it.
+func (m *Mirror) acquire(name string, client netip.Addr) (*replica, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := m.running.Err(); err != nil {
+		return nil, err
+	}
+	r := m.replicas[name]
+	if r == nil {
+		holder, err := m.pulls.Take(client)
+		if err != nil {
+			return nil, m.tooManyPulls(err)
+		}
+		r = newReplica(m, name, holder)
+		m.replicas[name] = r
+		m.background.Go(r.run)
+	}
+	r.users++
+	return r, nil
+}
+
+func (m *Mirror) release(r *replica) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r.users--
+	r.lastUsed = time.Now()
+}
+
+func (m *Mirror) tooManyPulls(err error) error {
+	m.metrics.refused.Inc()
+	limit, whose, most := "mirror.max_pulls", "", m.pulls.Most()
+	if err == clients.ErrShare {
+		limit, whose, most = "limits.address_share", " for one address", m.pulls.Each()
+	}
+	const status = http.StatusServiceUnavailable
+	return &relay.Problem{
+		Status: status, Title: http.StatusText(status), Limit: limit, Max: int64(most),
+		Detail: fmt.Sprintf("this mirror pulls at most %d topics%s", most, whose),
+	}
+}
+
+var errReadOnly = errors.New("a mirror is read-only")
+
+// ReadOnly makes the relay refuse publishers before it reads their events.
+func (*Mirror) ReadOnly() bool { return true }
+
+// Commit implements relay.Logs, as the methods below do. Follow does the work of Open and Close.
+func (*Mirror) Commit(context.Context, string, string, uint64, []ringbuf.Entry) (string, uint64, int, error) {
+	return "", 0, 0, errReadOnly
+}
+
+func (*Mirror) End(context.Context, string) error   { return errReadOnly }
+func (*Mirror) Erase(context.Context, string) error { return errReadOnly }
+func (*Mirror) CommitsAlone() bool                  { return true }
+func (*Mirror) KeysRemembered() int                 { return 0 }
+func (*Mirror) Open(string)                         {}
+func (*Mirror) Close(string)                        {}
+func (*Mirror) Trim(string, uint64)                 {}

@@ -1,0 +1,143 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+
+	"freshet/relay/internal/replication"
+	"freshet/relay/topic"
+	"freshet/ringbuf"
+)
+
+var errBehind = errors.New("the upstream's log is behind the mirror's")
+
+// A topicCopy is a log that subscribers do not see yet.
+type topicCopy struct {
+	events   []replication.Event // until the checkpoint
+	ring     *ringbuf.Ring       // from then on
+	status   replication.Status
+	reserved int64 // of memory.loading
+}
+
+// readCopy reads a copy of the topic, and replaces the replica's ring by it.
+func (p *pull) readCopy() error {
+	r := p.replica
+	var c topicCopy
+	defer func() { r.mirror.loading.Add(-c.reserved) }()
+	for c.ring == nil {
+		if err := p.extend(&c); err != nil {
+			return err
+		}
+	}
+	var old *ringbuf.Ring
+	r.update(func() { old = r.ring })
+	var lost *lostBranch
+	if old != nil && !contains(c.ring, old.Head()) {
+		// Values must not run backwards. But an upstream that is up and has nothing has lost the topic.
+		if head := c.ring.Head(); contains(old, head) && (head.Seq > 0 || c.status.DownSince != 0) {
+			return errBehind
+		}
+		var err error
+		if lost, err = p.traceBranch(old, &c); err != nil {
+			return err
+		}
+	}
+	r.update(func() {
+		r.install(c.ring, c.status, lost.router(c.ring))
+		p.confirm(c.status)
+	})
+	r.mirror.awaitMemory(r.ctx)
+	return nil
+}
+
+// traceBranch asks where the events went that only the old log has, and reads the stream until the
+// copy has them. It returns nil if they were not merged.
+func (p *pull) traceBranch(old *ringbuf.Ring, c *topicCopy) (*lostBranch, error) {
+	ctx, cancel := context.WithTimeout(p.replica.ctx, responseTimeout)
+	defer cancel()
+	route, err := p.replica.askRoute(ctx, p.from, old.Head().String())
+	if err != nil || route.Found != ringbuf.Known || route.Vanished {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { p.stream.cancel(errSilent) })()
+	for c.ring == nil || !contains(c.ring, route.Head) {
+		if err := p.extend(c); err != nil {
+			return nil, err
+		}
+	}
+	return newLostBranch(old, c.ring, route.Route), nil
+}
+
+// extend applies the next frame to a copy.
+func (p *pull) extend(c *topicCopy) error {
+	m := p.replica.mirror
+	kind, payload, err := p.stream.next()
+	if err != nil {
+		return err
+	}
+	if kind == replication.KindCopy {
+		m.loading.Add(-c.reserved)
+		*c = topicCopy{}
+		return nil
+	}
+	const overhead = 128 // of a replication.Event
+	size := int64(len(payload) + overhead)
+	if c.reserved += size; m.loading.Add(size) > m.limit.Load() {
+		return fmt.Errorf("the topics that are being copied exceed limits.memory (%d bytes)", m.limit.Load())
+	}
+	return c.apply(kind, payload)
+}
+
+func (c *topicCopy) apply(kind replication.Kind, payload []byte) (err error) {
+	switch kind {
+	case replication.KindEvent:
+		e, err := replication.ParseEvent(payload)
+		if err != nil {
+			return err
+		}
+		if c.ring != nil {
+			return appendEvents(c.ring, []replication.Event{e})
+		}
+		c.events = append(c.events, e)
+	case replication.KindCheckpoint:
+		var checkpoint replication.Checkpoint
+		if err = json.Unmarshal(payload, &checkpoint); err == nil {
+			err = c.restore(&checkpoint)
+		}
+	case replication.KindStatus:
+		c.status, err = parseStatus(payload)
+	case replication.KindPartial:
+		var seq uint64
+		if err = json.Unmarshal(payload, &seq); err == nil && c.ring != nil {
+			c.ring.MarkPartial(seq)
+		}
+	}
+	return err
+}
+
+// restore turns the events into a ring.
+func (c *topicCopy) restore(checkpoint *replication.Checkpoint) error {
+	switch {
+	case checkpoint.Status.Erased:
+		return topic.ErrErased
+	case c.ring != nil || checkpoint.Base.Seq > math.MaxInt64:
+		return errOutOfOrder
+	}
+	state, log := ringbuf.Checkpoint{Changed: checkpoint.Changed, Horizon: checkpoint.Horizon}, c.events
+	for ; len(log) > 0 && log[0].At.Seq <= checkpoint.Base.Seq; log = log[1:] {
+		state.Events = append(state.Events, ringbuf.NewEvent(log[0].At, log[0].Entry))
+	}
+	c.events, c.status = nil, checkpoint.Status
+	c.ring = ringbuf.New(c.status.Limits, checkpoint.Base, checkpoint.Branches...)
+	c.ring.Restore(state)
+	return appendEvents(c.ring, log)
+}
+
+// contains reports whether a position is part of a log, evicted or not.
+func contains(ring *ringbuf.Ring, p ringbuf.Position) bool {
+	at, ok := ring.Locate(p.String())
+	return p.Seq == 0 || ok && ring.Before(at) == p
+}

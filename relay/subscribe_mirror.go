@@ -1,0 +1,182 @@
+package relay
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"freshet/origin/sse"
+	"freshet/relay/access"
+	"freshet/relay/clients"
+	"freshet/relay/internal/replication"
+	"freshet/relay/internal/websocket"
+	"freshet/relay/push"
+	"freshet/relay/topic"
+)
+
+// NeedsLogin reports whether anonymous clients may not read a topic.
+func (r *Relay) NeedsLogin(topic string) bool { return r.access.NeedsLogin(topic) }
+
+// readOnly is the verdict on every publisher at a mirror.
+var readOnly = access.Verdict{
+	Answer: access.Forbidden, Setting: "mirror.of",
+	Detail: "this relay is a read-only mirror; publishers must use a relay of the cluster",
+}
+
+func (r *Relay) isReadOnly() bool {
+	logs, ok := r.config.Logs.(interface{ ReadOnly() bool })
+	return ok && logs.ReadOnly()
+}
+
+func isFromMirror(query url.Values) bool {
+	return strings.HasPrefix(query.Get("format"), replication.FormatPrefix)
+}
+
+// parseMirror is parseSubscription for the request of a mirror.
+func parseMirror(req *http.Request, query url.Values, names []string) (wanted topic.Request, f format, problem *Problem) {
+	switch version := query.Get("format"); {
+	case version != replication.Format:
+		problem = badField("format", "format is %q; this relay supports %s", clip(version), replication.Format)
+	case len(names) > 1 || query.Has("keys") || query.Has("every") || req.Method != http.MethodGet || websocket.Requested(req):
+		problem = badField("format", "%s needs a plain GET of one topic, without keys and every", version)
+	case strings.HasPrefix(names[0], sse.ReservedTopics) && names[0] != replication.ControlTopic:
+		problem = badField("topic", "%s cannot be mirrored", clip(names[0]))
+	}
+	from := topic.Start{From: topic.FromOldest}
+	if id := req.Header.Get("Last-Event-ID"); sse.UsableID(id) {
+		from = topic.Start{After: strings.Clone(id)}
+	}
+	wanted = topic.Request{Parts: []topic.Part{{Topic: names[0], From: from}}, Mirror: true}
+	return wanted, format{route: query.Has("route")}, problem
+}
+
+func (a *arrival) mirrorHeaders() {
+	h := a.w.Header()
+	a.format.streamHeaders(h)
+	h.Set("Content-Type", replication.ContentType)
+	h.Set(replication.HeartbeatHeader, a.relay.config.Heartbeat.String())
+}
+
+func (a *arrival) sendRoute() {
+	a.mirrorHeaders()
+	_, _ = a.w.Write(a.subscription.RouteFrame())
+}
+
+// mirrorControls is what the control streams of all mirrors share.
+type mirrorControls struct {
+	revocations atomic.Pointer[[]byte] // as a frame
+	stale       atomic.Bool            // see SetRevocationsStale
+
+	mu      sync.Mutex // guards fanouts, and orders the updates of revocations
+	fanouts map[push.Engine]push.Fanout
+}
+
+var noRevocations = replication.Append(nil, replication.KindRevocations, nil)
+
+// notifyMirrors sends the revocations to the mirrors that have a token.
+func (r *Relay) notifyMirrors() {
+	m := &r.mirrors
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	frame := replication.Append(nil, replication.KindRevocations, r.Revocations())
+	m.revocations.Store(&frame)
+	for _, f := range m.fanouts {
+		f.Wake()
+	}
+}
+
+// SetRevocationsStale says whether this relay is a mirror that is denied revocations. If so, it
+// refuses the tokens of its own mirrors, which then stop admitting clients to private topics.
+func (r *Relay) SetRevocationsStale(stale bool) {
+	if r.mirrors.stale.Swap(stale) != stale {
+		r.notifyMirrors()
+	}
+}
+
+func (r *Relay) controlFanout(e push.Engine) push.Fanout {
+	m := &r.mirrors
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.fanouts == nil {
+		m.fanouts = map[push.Engine]push.Fanout{}
+	}
+	if m.fanouts[e] == nil {
+		const hold = 100 * time.Millisecond // revocations come in bursts, and each frame has all
+		m.fanouts[e] = e.NewFanout(hold)
+		context.AfterFunc(r.untilDrain, m.fanouts[e].Wake)
+	}
+	return m.fanouts[e]
+}
+
+// beginControl responds to a request for replication.ControlTopic.
+func (a *arrival) beginControl(credentials access.Credentials) {
+	if refusal := a.count(); refusal != nil {
+		a.refuse(refusal)
+		return
+	}
+	r := a.relay
+	v := r.access.Identify(credentials)
+	if v.Grant != nil && r.mirrors.stale.Load() {
+		v = access.Verdict{Answer: access.Later, Detail: "this mirror's own token was refused"}
+	}
+	s := &controlStream{relay: r, holder: a.holder}
+	switch {
+	case v.Answer != access.Allowed:
+		s.rest = replication.Append(nil, replication.KindTokenRefused, []byte(v.Detail))
+	case v.Grant == nil:
+		s.rest = noRevocations
+	default:
+		if s.grant = v.Grant.Hold(); s.grant == nil {
+			s.Close(nil)
+			a.refuse(deferred(r.tooManyLogins()))
+			return
+		}
+		r.mirrors.revocations.CompareAndSwap(nil, &noRevocations)
+	}
+	a.mirrorHeaders()
+	a.take(s, r.controlFanout(a.engine))
+}
+
+// A controlStream is the push.Body that tells a mirror that this relay is up, and what is revoked.
+type controlStream struct {
+	relay  *Relay
+	holder *clients.Holder
+	grant  *access.Grant // nil = it gets no revocations
+	sent   *[]byte
+	rest   []byte
+}
+
+func (*controlStream) Start(int) {}
+
+func (s *controlStream) Next(max int) (p []byte, end bool) {
+	if s.relay.draining() {
+		return nil, true
+	}
+	if frame := s.relay.mirrors.revocations.Load(); s.grant != nil && len(s.rest) == 0 && frame != s.sent {
+		if ends, _ := s.grant.Ends(time.Now()); !time.Now().Before(ends) || s.relay.mirrors.stale.Load() {
+			return nil, true
+		}
+		s.sent, s.rest = frame, *frame
+	}
+	n := min(max, len(s.rest))
+	p, s.rest = s.rest[:n], s.rest[n:]
+	return p, false
+}
+
+func (s *controlStream) Heartbeat(max int) []byte {
+	if len(s.rest) > 0 || max < len(replication.Heartbeat) {
+		return nil
+	}
+	return replication.Heartbeat
+}
+
+func (s *controlStream) Close(error) {
+	if s.grant != nil {
+		s.grant.Release()
+	}
+	s.relay.admission.left(s.holder)
+}
