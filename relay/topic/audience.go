@@ -12,9 +12,8 @@ import (
 // An audience has a topic's subscribers, and wakes them when there is something new. A wake-up carries no data: each
 // subscriber reads from its own place to the head of the log.
 type audience struct {
-	waiting  push.Wakers                  // subscribers whose stream has not begun
-	source   atomic.Pointer[sourceStatus] // nil = it was never down
-	filtered atomic.Int32                 // readers with a key filter
+	waiting push.Wakers                  // subscribers whose stream has not begun
+	source  atomic.Pointer[sourceStatus] // nil = it was never down
 
 	// mu guards what follows. Fanout.Wake is called with it held.
 	mu      sync.Mutex
@@ -24,6 +23,8 @@ type audience struct {
 	follow  *following // nil = the topic's upstream is not followed
 	woken   uint64     // sequence of the newest event for which streams were woken
 	wokenIn uint16     // its revision
+
+	filtered atomic.Int32 // readers with a key filter; not guarded, and here to save padding
 }
 
 // An engineFanout wakes the streams that one engine serves, at one pace.

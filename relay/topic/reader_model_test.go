@@ -285,6 +285,9 @@ func newModel(t *rapid.T, source, encoding string) *model {
 		m.topics[name] = &modelTopic{testArchive: testArchive{most: 10_000}, values: map[string]string{}, newest: map[string]int{}}
 	}
 	m.set = newTestSet(t, config, keepKeys(10, kept))
+	for _, name := range m.names {
+		join(t, m.set, name, Start{}) // an empty topic without subscribers is forgotten in the background
+	}
 	return m
 }
 
@@ -318,7 +321,7 @@ func (m *model) run() {
 		if !maps.Equal(topic.values, want) {
 			m.t.Fatalf("%s: the viewer has %v, want %v", name, topic.values, want)
 		}
-		if n, held := m.set.Subscribers(name), m.set.copies.taken.Load(); n != 0 || held != 0 {
+		if n, held := m.set.Subscribers(name)-1, m.set.copies.taken.Load(); n != 0 || held != 0 {
 			m.t.Fatalf("%d subscribers and %d bytes are left", n, held)
 		}
 	}

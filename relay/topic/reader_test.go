@@ -196,3 +196,24 @@ func FuzzAfter(f *testing.F) {
 		}
 	})
 }
+
+func TestEmptyLogIsReopenedUnderASubscriber(t *testing.T) {
+	r := newTestSet(t, Config{Logs: newFakeLogs()})
+	logOpened(r, "t", ringbuf.Position{Epoch: 1})
+	s := openStream(t, r, Request{}, Start{})
+	logForget(r, "t")
+	logOpened(r, "t", ringbuf.Position{Epoch: 2})
+	logShow(r, "t", []placed{at(2, 1, "a")})
+	wantNext(t, s, "open a")
+}
+
+func TestReadingOfAForgottenTopicIsNotShared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		archive := &testArchive{most: 100}
+		r := newTestSet(t, Config{Archive: archive})
+		join(t, r, "t", Start{From: FromStart}).Close(nil)
+		synctest.Wait()
+		archive.publish(t, r)
+		wantNext(t, openStream(t, r, Request{}, Start{From: FromStart}), "open 1")
+	})
+}

@@ -80,6 +80,9 @@ func (d *redirect) routeFrom(p ringbuf.Place) ringbuf.Route {
 // byPosition routes to a ring with the same log.
 func byPosition(ring *ringbuf.Ring) func(ringbuf.Place) ringbuf.Route {
 	return func(p ringbuf.Place) ringbuf.Route {
+		if p.At.Seq == 0 { // an empty log is forgotten, and the next one has another epoch
+			return bySequence(p)
+		}
 		at, found := ring.Find(p.At.String())
 		return ringbuf.Route{Found: found, After: at.Seq()}
 	}
