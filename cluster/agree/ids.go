@@ -1,6 +1,10 @@
 package agree
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+	"time"
+)
 
 // An origin's id can only serve for resuming while it names one event. Once a topic has seen an id
 // reused, an id that the ring has evicted may come back, and a client that resumes with it would
@@ -66,4 +70,21 @@ func (l *Log) mayRepeat(seq uint64, route *Route) bool {
 		}
 	}
 	return false
+}
+
+// replayedAfterCrash reports whether the entry at seq may be a feed's replay of an event that a crash
+// has lost, with published events before it. A client that saw it before the crash lacks those.
+func (l *Log) replayedAfterCrash(seq uint64, within time.Duration) (fork uint64, replayed bool) {
+	for _, from := range l.rare.vanishedFrom() {
+		if from.Seq >= seq || l.has(from) || l.spans.find(from.Epoch) < 0 {
+			continue
+		}
+		first, kept := l.entry(from.Seq)
+		e, _ := l.entry(seq)
+		if kept && e.Feed.Named && e.Commit-first.Commit < within.Milliseconds() &&
+			slices.ContainsFunc(l.after(from.Seq-1, seq), func(e Entry) bool { return e.Feed.Name == "" }) {
+			return from.Seq - 1, true
+		}
+	}
+	return 0, false
 }

@@ -86,6 +86,17 @@ func TestChangingSidesIsNeverSilent(t *testing.T) {
 	}
 }
 
+func TestReplayAfterACrashGetsAGap(t *testing.T) {
+	for between, want := range map[string]string{"published": "GAP published 2#y 3#z", "": "3#z"} {
+		s := newScenario(t, "a", smallRing)
+		s.pull("a", 1, "1#x")
+		s.start("a") // a client has seen y, which the disk lacks
+		s.publish("a", between)
+		s.pull("a", 2, "2#y 3#z")
+		s.want("after "+between, s.resume("a", "y"), want)
+	}
+}
+
 func TestResumeRecordForgetsNothingWithinItsBound(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var x resumeRecord

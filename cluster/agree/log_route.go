@@ -30,9 +30,10 @@ type router struct {
 	lost                []Branch
 	base, visible, head uint64
 	vanished            []Position
-	placed              []Alias // where entries stood on lost branches, ascending by Seq; also of entries that are not visible yet
-	attached            bool    // for subscribers that are here: events that they have seen and the log does not show yet are left out later
-	now                 int64   // the time at which a client comes, Unix seconds; zero: none does
+	placed              []Alias       // where entries stood on lost branches, ascending by Seq; also of entries that are not visible yet
+	values              []MergedValue // the kept entries that are merged and have a key
+	attached            bool          // for subscribers that are here: events that they have seen and the log does not show yet are left out later
+	now                 int64         // the time at which a client comes, Unix seconds; zero: none does
 }
 
 // mergeWindow is how long after the last change of owners a branch may still be merged. Later, whoever held it is gone for good.
@@ -49,6 +50,7 @@ func (l *Log) router() *router {
 	return &router{
 		spans: slices.Clone(l.spans), lost: slices.Clone(l.lost), vanished: l.rare.vanishedFrom(), base: l.base, visible: l.visible, head: l.head(),
 		placed: slices.Clone(l.rare.aliases(l.base, l.head())),
+		values: slices.Clone(l.rare.originalsUpTo(l.head())[len(l.rare.originalsUpTo(l.base)):]),
 	}
 }
 
@@ -203,6 +205,8 @@ func (c *router) route(p Place) Route {
 	if p.Lost != (Position{}) {
 		fork, more, lost := c.locate(p.Lost)
 		switch {
+		case found == Known && lost == Known && c.rereadValues(pieces, fork):
+			found = Unknown
 		case found == Known && lost == Known:
 			at, pieces = max(at, fork), append(pieces, more...)
 		case found == Unknown && lost == Known && len(more) == 0: // the client is back on the branch that it left
@@ -238,6 +242,14 @@ func (c *router) route(p Place) Route {
 	}
 	r.Vanished = r.Missing && seen > 0 && !c.attached && c.lostWithCrash(r.Lost)
 	return r
+}
+
+// rereadValues reports whether a client has read values on a lost branch after it had passed them in
+// this log, up to seq. They have overwritten later ones, so it needs the state.
+func (c *router) rereadValues(read []lostRun, seq uint64) bool {
+	return len(read) > 0 && slices.ContainsFunc(c.values, func(v MergedValue) bool {
+		return v.Seq < seq && inRuns(read, v.At)
+	})
 }
 
 // lostWithCrash says that the event at a position of a lost branch was lost with a relay that crashed. If it has a place in this log, it was

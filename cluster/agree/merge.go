@@ -119,7 +119,7 @@ func (r *Relay) merge(t *topic, m Offer) []Adoption {
 	for _, p := range m.Places {
 		aliased = l.has(p.At) && l.alias(p.At.Seq, p.Former) || aliased
 	}
-	values, head := newValueMerge(l), l.head()
+	values, head := newValueMerge(l, r.clock), l.head()
 	ambiguous := false // a client may have resumed with an id at the wrong place
 	places := make([]Adoption, len(m.Entries))
 	for i, e := range m.Entries {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"time"
 
 	"freshet/ringbuf"
 )
@@ -25,17 +26,19 @@ type version struct {
 
 // A contest decides the value of one key that an offer changes.
 type contest struct {
-	winner  *version // nil: the key has no event yet
-	last    *version // the key's last event in the log
-	lastSeq uint64
-	aliased bool // the lost branch has that event too, so its subscribers skip it
-	restate bool
+	winner   *version // nil: the key has no event yet
+	last     *version // the key's last event in the log
+	lastSeq  uint64
+	aliased  bool // the lost branch has that event too, so its subscribers skip it
+	restate  bool
+	restated bool // that event is a restatement from a moment ago: an earlier offer of this merge
 }
 
 // valueMerge decides the keys of one offer.
 type valueMerge struct {
 	log      *Log
 	tree     *ancestry
+	now      time.Time
 	tail     map[string]uint64 // each key's newest uncommitted event before the offer
 	byKey    map[string]*contest
 	contests []*contest // in the order of the offer
@@ -44,8 +47,11 @@ type valueMerge struct {
 	uncertain bool // the state may be wrong
 }
 
-func newValueMerge(l *Log) *valueMerge {
-	m := &valueMerge{log: l, tree: l.ancestry(), snapshot: l.ring != nil && l.ring.HasSnapshot()}
+// restatedFor is how long a restatement serves the further offers of a merge.
+const restatedFor = 2 * time.Second
+
+func newValueMerge(l *Log, now time.Time) *valueMerge {
+	m := &valueMerge{log: l, now: now, tree: l.ancestry(), snapshot: l.ring != nil && l.ring.HasSnapshot()}
 	for i := range l.tail {
 		e := &l.tail[i]
 		m.snapshot = m.snapshot || ringbuf.IsSnapshot(e.Body)
@@ -96,6 +102,8 @@ func (m *valueMerge) enter(e *Entry) (*contest, *version) {
 		if last, ok := m.newest(string(key)); ok {
 			c.last, c.lastSeq = m.version(&last), last.Seq
 			c.winner = c.last
+			c.restated = last.Original != Original{} && len(m.log.rare.former(last.Seq)) == 0 &&
+				m.now.Sub(time.UnixMilli(last.Commit)) < restatedFor
 		} else if m.log.forgotChangeAfter(m.tree.fork(v.At)) {
 			m.uncertain = true
 		}
@@ -121,7 +129,8 @@ func (m *valueMerge) late(e *Entry) {
 	l := m.log
 	follows := func(seq uint64) bool { return seq == 0 || m.tree.anyPrecedes(l.positions(seq), e.Position) }
 	if c, v := m.enter(e); c != nil {
-		c.restate = c.restate || !follows(c.lastSeq)
+		changedHere := c.lastSeq > m.tree.fork(e.Position) && !l.rare.oddEntry(c.lastSeq).merged
+		c.restate = c.restate || changedHere || !follows(c.lastSeq)
 		c.last, c.lastSeq = v, l.head()+1
 	} else if m.snapshot && !follows(l.head()) {
 		m.uncertain = true
@@ -136,7 +145,7 @@ func (m *valueMerge) known(e Entry, seq uint64) {
 	case seq == c.lastSeq:
 		c.aliased = true
 		c.last.positions = append(c.last.positions, v.positions...)
-	case m.tree.anyPrecedes(m.log.positions(c.lastSeq), e.Position): // the lost branch has another order
+	case !c.restated: // a subscriber that changed sides may have read it again, after later events
 		c.restate = true
 	}
 }
@@ -145,7 +154,7 @@ func (m *valueMerge) known(e Entry, seq uint64) {
 func (m *valueMerge) dropped(e *Entry) {
 	c, _ := m.enter(e)
 	if m.uncertain = m.uncertain || m.snapshot; c != nil && c.last != nil && !bytes.Equal(c.last.body, e.Body) {
-		c.restate = c.restate || len(m.log.rare.former(c.lastSeq)) > 0
+		c.restate = c.restate || !c.restated
 	}
 }
 
@@ -167,7 +176,7 @@ func (m *valueMerge) restatements() (winners []*version) {
 	return winners
 }
 
-// findUnshared looks at the keys of which both branches have an event. A subscriber that skips the
+// findUnshared looks at the keys whose last event both branches have. A subscriber that skips the
 // last one must also skip the key's other events since the fork, or it would end on one of those.
 func (m *valueMerge) findUnshared() {
 	l, from := m.log, m.log.head()
@@ -233,7 +242,7 @@ func (r *Relay) restateRepeated(t *topic, e *Entry, began uint64) {
 	if len(key) == 0 {
 		return
 	}
-	m := newValueMerge(l)
+	m := newValueMerge(l, r.clock)
 	last, ok := m.newest(string(key))
 	changed := Entry{Position: last.original().At}
 	if !ok || m.snapshot || changed.Seq <= began || !l.has(changed.Position) || bytes.Equal(last.Body, e.Body) {

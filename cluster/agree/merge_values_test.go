@@ -60,6 +60,18 @@ func TestViewersEndOnTheWinner(t *testing.T) {
 	})
 }
 
+// A viewer reads the merged log, and then the lost branch again at a relay that is still cut off.
+func TestRereadValuesGetAGap(t *testing.T) {
+	l := forked()
+	l.append(&Entry{Position: pos(2, 8), Merged: true, Former: []Position{pos(1, 5)}, Original: Original{pos(1, 5), 1}})
+	entries(l, 2, 1, nil)
+	for left, want := range map[uint64]Found{7: Known, 9: Unknown} {
+		if got := l.routeAttached()(Place{At: pos(1, 5), Lost: pos(2, left)}); got.Found != want {
+			t.Errorf("left the merged log at %d: %+v", left, got)
+		}
+	}
+}
+
 func TestClockSkewDecidesOnlyBetweenBranches(t *testing.T) {
 	eitherWay(t, "20 s ahead", func(s *scenario, x, y string) {
 		s.skew[x] = 20 * time.Second
@@ -140,7 +152,15 @@ func TestFeedOrderBeatsCommitTime(t *testing.T) {
 		s.pull(x, 1, "k=1#1 k=2#2")
 		s.pull(y, 1, "k=1#1")
 		s.split("ab")
-		s.want("log", s.resume(x, "0"), "k=1#1 k=2#2")
+		s.want("log", s.resume(x, "0"), "k=1#1 k=2#2 k=2")
+	})
+	eitherWay(t, "the same single change", func(s *scenario, x, y string) {
+		s.pull(x, 1, "k=0#0")
+		s.split(x, y)
+		s.pull(x, 1, "k=1#1")
+		s.pull(y, 1, "k=1#1")
+		s.split("ab")
+		s.want("log", s.resume(x, "0"), "k=1#1")
 	})
 	eitherWay(t, "a replay brings an older event", func(s *scenario, x, y string) {
 		s.pull(x, 1, "k=0#0")

@@ -236,7 +236,7 @@ func (c *checker) gap(s *subscriber, rt Route, came bool) {
 // ambiguous is called when a client that came with an origin's id gets a gap and loses nothing.
 func (c *checker) ambiguous(s *subscriber, l *Log) {
 	c.gaps++
-	if len(l.rare.aliases(l.base, l.head())) == 0 || c.w.calm && !c.forked {
+	if len(l.rare.aliases(l.base, l.head()))+len(l.rare.vanishedFrom()) == 0 || c.w.calm && !c.forked {
 		c.fail("%s was told at %s that %q of %s is ambiguous, and there was no partition", s.name, s.node.name, s.id, s.topic)
 	}
 }
