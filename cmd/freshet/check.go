@@ -15,8 +15,8 @@ import (
 var checkCommand = &cli.Command{
 	Name:    "check",
 	Args:    "FILE",
-	Summary: "check a configuration file",
-	Details: `Prints every mistake in the file, with its line, and checks that the files it names can be
+	Summary: "validate a configuration file",
+	Details: `Prints every error in the file, with its line, and checks that the files it names can be
 read. Environment variables count as they do for "freshet run". Then it prints how many
 connections a relay that you start from here has room for.`,
 	Define: func(*flag.FlagSet) cli.Action {

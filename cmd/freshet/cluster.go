@@ -27,8 +27,8 @@ var clusterCommand = &cli.Command{
 	Details: cli.AdminHelp + `
 
 Without arguments: the members that the relay knows by gossip, and its links to them.
-DELAY is the round-trip time. QUIET is the time since something came over the link, which is
-less than a second as a rule. LAG is what the other relay has not taken yet, in bytes. UP is
+DELAY is the round-trip time. QUIET is the time since the last message, normally under a
+second. LAG is the send backlog in bytes. UP is
 how long the link has lasted. Lost members are shown for an hour. Below the table are the
 version of each relay, and an error for each relay whose release is incompatible.
 
@@ -37,7 +37,7 @@ there follow, the subscribers at all relays, whether the topic has ended, what i
 where each epoch of its log begins. You can ask any relay; it asks the others.`,
 	Define: func(flags *flag.FlagSet) cli.Action {
 		admin := cli.DefineAdmin(flags)
-		asJSON := flags.Bool("json", false, "print what the relay answers")
+		asJSON := flags.Bool("json", false, "print the JSON response")
 		return func(ctx context.Context, t *cli.Terminal, args []string) error {
 			path, topic := "/cluster", ""
 			if len(args) > 0 {

@@ -12,13 +12,11 @@ import (
 
 var keyCommand = &cli.Command{
 	Name:    "key",
-	Summary: "print a new key for a cluster",
-	Details: `32 random bytes in base64, for cluster.key: the same key on all relays of a cluster.
-Whoever has it can read what the relays say to one another, and join them. Put it where
-other secrets are, and into the configuration with ${NAME}, or FRESHET_CLUSTER_KEY.
+	Summary: "generate a cluster key",
+	Details: `Prints 32 random bytes in base64, for cluster.key on all relays. Anyone who has the key can read
+cluster traffic and join. Store it as a secret, and pass it as FRESHET_CLUSTER_KEY or ${NAME}.
 
-To change it while the relays run: first give all of them both keys, the old one first;
-then both, the new one first; then the new one alone, restarting one relay after another.`,
+To rotate it, do three rolling restarts: with [old, new], then [new, old], then [new].`,
 	Define: func(*flag.FlagSet) cli.Action {
 		return cli.WithoutArguments(func(_ context.Context, t *cli.Terminal) error {
 			_, err := fmt.Fprintln(t.Stdout, newKey())

@@ -27,15 +27,14 @@ var publishCommand = &cli.Command{
 	Summary: "publish events to a topic",
 	Details: `Publishes DATA as one event. Without DATA it publishes each line of standard input, or with -sse
 the events there. It prints the id of each event once it is committed, which means that two relays
-have it where there are two. Events that come fast are committed many at a time, and the id is
-that of the last of them.
+have it where there are two. Rapid events are committed in groups, and only the last id of
+each group is printed.
 
 With -batch the argument is a FILE instead (default: standard input) of JSON lines, or a JSON
 array, for any number of topics: {"topic":"quotes/ACME","key":"bid","data":10.5}. With -sse too,
 it has events with topic: fields. Input is UTF-8, or UTF-16 with a byte order mark.
 
-What fails on the way is tried again, at the next relay if there are several -url, and nothing is
-published twice.`,
+Failed requests are retried idempotently, with failover if -url is repeated.`,
 	Define: definePublish,
 }
 
@@ -52,10 +51,10 @@ func definePublish(flags *flag.FlagSet) cli.Action {
 	p := &publication{relay: cli.DefineRelay(flags)}
 	flags.StringVar(&p.event.Type, "event", "", "the events' `TYPE`")
 	flags.StringVar(&p.event.Key, "key", "", "the events' `KEY`")
-	flags.StringVar(&p.event.ID, "id", "", "the event's `ID`; repeated, it is the same event")
+	flags.StringVar(&p.event.ID, "id", "", "the event's `ID`, which is also its idempotency key")
 	flags.BoolVar(&p.sse, "sse", false, "read standard input as Server-Sent Events, with their ids, types and keys")
 	flags.BoolVar(&p.batch, "batch", false, "read JSON lines that name their own topics, from a file or standard input")
-	flags.DurationVar(&p.patience, "patience", 30*time.Second, "give up when nothing could be committed for so long")
+	flags.DurationVar(&p.patience, "patience", 30*time.Second, "give up after this long without a commit")
 	return p.run
 }
 

@@ -17,12 +17,12 @@ import (
 
 var reloadCommand = &cli.Command{
 	Name:    "reload",
-	Summary: "have a relay read its configuration again",
+	Summary: "reload a relay's configuration",
 	Details: `Prints the keys that changed, and those that need a restart. Only streams whose token is not
-valid any more end. A mistake changes nothing. SIGHUP does the same, and the relay logs the
+valid any more end. An invalid file changes nothing. SIGHUP does the same, and the relay logs the
 result.
 
-These change while the relay runs: ` + strings.Join(node.Reloadable, ", ") + `;
+Reloadable settings: ` + strings.Join(node.Reloadable, ", ") + `;
 and certificate files are read again. The environment of the relay is that of its start.
 
 ` + cli.AdminHelp,

@@ -11,7 +11,7 @@ import (
 
 var revokeCommand = &cli.Command{
 	Name:    "revoke",
-	Summary: "take tokens back, at all relays",
+	Summary: "revoke tokens across the cluster",
 	Details: `Ends the streams that were opened with the tokens, at every relay of the cluster, within a
 second, and refuses the tokens from then on: all tokens of a user that were issued so far,
 or one token. New tokens are valid again.
@@ -23,7 +23,7 @@ A token is given as it is, or by its id, which "freshet token -show" prints. Tok
 publish.tokens can be revoked too. Relays remember a revocation for 30 days. If your tokens are
 valid for longer, or much shorter, say how long with -for. With history.dir, the revocation is
 on disk when the command returns. Without it, a relay or a cluster that is stopped as a whole
-forgets it: take the token out of publish.tokens too, or change the key.
+forgets it: also remove the token from publish.tokens, or rotate the key.
 
 ` + cli.AdminHelp,
 	Define: func(flags *flag.FlagSet) cli.Action {

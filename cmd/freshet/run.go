@@ -13,24 +13,22 @@ import (
 var runCommand = &cli.Command{
 	Name:    "run",
 	Summary: "run a relay",
-	Details: `Prints one line on standard output when it is ready, with the addresses where it listens. A
-relay of a cluster is ready when it has met the others, or could not for three seconds.
+	Details: `Prints its listen addresses on standard output when it is ready. A cluster member is ready once it
+has joined the others, or has failed to for three seconds.
 
-SIGTERM and SIGINT stop it cleanly: /readyz says that it is not ready, it goes on for
-drain_delay, sends its subscribers away, one a millisecond, over drain at most, and exits with
-0. A second signal, a second later or more, stops it at once. SIGHUP makes it read its
-configuration again: see "freshet help reload".
+SIGTERM and SIGINT shut down gracefully: /readyz fails, the relay keeps serving for drain_delay,
+drains its subscribers, and exits with 0. A second signal, at least a second later, exits at once.
+SIGHUP reloads the configuration: see "freshet help reload".
 
-SIGUSR2 upgrades a relay that has history.dir and no cluster: it starts the program that is
-installed now, which takes over the listeners and the topics, and then stops. No connection is
-refused.
+SIGUSR2 hot-upgrades a relay that has history.dir and no cluster: the installed binary takes over
+the listeners and topics. No connection is refused.
 
-Flags win over FRESHET_... variables, these over the file, that over the defaults.
+Precedence: flags, FRESHET_* variables, the file, defaults.
 "freshet config" prints every key.`,
 	Define: func(flags *flag.FlagSet) cli.Action {
 		layers := cli.RelayConfig(flags)
-		flags.BoolVar(&layers.Dev, "dev", false, "try it out: take events from anyone on this machine, without a token, and listen on loopback addresses only")
-		asChild := flags.Bool("until-stdin-ends", false, "stop when standard input ends too, as a child's does when its parent is gone")
+		flags.BoolVar(&layers.Dev, "dev", false, "development mode: listen on loopback only, and accept publishes without a token")
+		asChild := flags.Bool("until-stdin-ends", false, "also exit when standard input closes")
 		return cli.WithoutArguments(func(ctx context.Context, t *cli.Terminal) error {
 			if *asChild {
 				ctx = untilEnd(ctx, t.Stdin)

@@ -25,7 +25,7 @@ var tailCommand = &cli.Command{
 	Args:    "TOPIC...",
 	Summary: "follow topics",
 	Details: `Prints each event on a line: its id, its type and its data, separated by tabs. Further lines of
-data are indented below. When the connection is lost, it comes back as a browser does, with the
+data are indented below. When the connection is lost, it reconnects as a browser does, with the
 last id it saw, and gets all events that the relay still has. If some are missing, it says so on
 standard error. It ends when all of its topics have ended.
 
@@ -48,7 +48,7 @@ func defineTail(flags *flag.FlagSet) cli.Action {
 	})
 	count := flags.Int("n", 0, "stop after `N` events")
 	asJSON := flags.Bool("json", false, "print each event as a line of JSON")
-	idle := flags.Duration("idle", time.Minute, "cut a connection that is silent for so long")
+	idle := flags.Duration("idle", time.Minute, "reconnect after this much silence")
 	return func(ctx context.Context, t *cli.Terminal, args []string) error {
 		var topics []string
 		for len(args) > 0 || len(topics) == 0 {

@@ -23,9 +23,8 @@ import (
 var tokenCommand = &cli.Command{
 	Name:    "token",
 	Args:    "[TOPIC]",
-	Summary: "make a token that lets read and publish, or explain one",
-	Details: `Prints a token, signed with access.secret, that relays with the same secret take. Set the
-secret as the relay has it: in the file that -config names, or as FRESHET_ACCESS_SECRET.
+	Summary: "create or inspect an access token",
+	Details: `Prints a JWT signed with access.secret, which comes from -config or FRESHET_ACCESS_SECRET.
 
 	freshet token -read 'account/7' -read 'scores/*' -for 8h
 	freshet token -publish 'scores/*' -subject scoreboard -for 30d
@@ -35,7 +34,7 @@ is for clients that can send neither a cookie nor a header. The relay needs acce
 
 	freshet token -link clock/hall-3 -for 30d -url https://relay.example
 
-With -show it explains a token, and says whether a relay with this configuration takes it.
+With -show it decodes a token, and says whether a relay with this configuration accepts it.
 
 	freshet token -show "$TOKEN"`,
 	Define: defineToken,
@@ -55,14 +54,14 @@ func defineToken(flags *flag.FlagSet) cli.Action {
 	f := &tokenFlags{config: cli.Config(flags), valid: time.Hour}
 	flags.Var((*cli.Repeated)(&f.token.Read), "read", "allow reading this `TOPIC`, or scores/* for all below scores; repeatable")
 	flags.Var((*cli.Repeated)(&f.token.Publish), "publish", "allow publishing to this `TOPIC`, likewise")
-	flags.StringVar(&f.token.Subject, "subject", "", "the `USER` who has the token; \"freshet revoke -subject\" takes all of a user's tokens back")
+	flags.StringVar(&f.token.Subject, "subject", "", "the `USER` who has the token; \"freshet revoke -subject\" revokes all of a user's tokens")
 	flags.Func("for", "how long it is valid, `TIME`: 90s, 8h, 30d (default 1h)", func(text string) (err error) {
 		f.valid, err = config.ParseDuration(text)
 		return err
 	})
 	flags.BoolVar(&f.link, "link", false, "print a URL for one TOPIC")
 	flags.StringVar(&f.url, "url", "", "the relay's `URL` in a link (or FRESHET_URL; default "+cli.DefaultURL+")")
-	flags.StringVar(&f.show, "show", "", "explain this `TOKEN`")
+	flags.StringVar(&f.show, "show", "", "decode this `TOKEN`")
 	return f.run
 }
 

@@ -23,14 +23,13 @@ import (
 
 var topCommand = &cli.Command{
 	Name:    "top",
-	Summary: "watch what the relays are busy with",
-	Details: `Shows every relay of the cluster, the topics and the clients with the most viewers, the
-slowest clients, and how often limits were reached. DELAY is from the commit of an event until it is handed to a viewer's
-connection. LAG is for how long a feed has been behind its origin. On a terminal it does so every two seconds until Ctrl-C, elsewhere
-once. Rates are those of the last two seconds.
+	Summary: "show live load across the cluster",
+	Details: `Shows each relay, the busiest topics and clients, the slowest clients, and limit hits. DELAY is the
+latency from commit to delivery. LAG is how long a feed has been behind its origin. On a terminal
+it refreshes every two seconds; otherwise it prints once. Rates are those of the last two seconds.
 
 ` + cli.AdminHelp + `
-There is also a page to leave open on a wall, at /, and the same for programs at /top.`,
+The admin listener serves the same as a dashboard at /, and as JSON at /top.`,
 	Define: func(flags *flag.FlagSet) cli.Action {
 		admin := cli.DefineAdmin(flags)
 		return cli.WithoutArguments(func(ctx context.Context, t *cli.Terminal) error { return watchTop(ctx, t, admin) })

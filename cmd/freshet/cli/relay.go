@@ -29,9 +29,9 @@ type Relay struct {
 func DefineRelay(flags *flag.FlagSet) *Relay {
 	r := &Relay{}
 	flags.Var(&r.urls, "url", "the relay's `URL` (or FRESHET_URL; default "+DefaultURL+")")
-	flags.StringVar(&r.ca, "ca", "", "trust the authorities in this PEM `FILE` too")
-	flags.BoolVar(&r.insecure, "insecure", false, "take any certificate")
-	flags.BoolVar(&r.http3, "h3", false, "speak HTTP/3; needs an https URL")
+	flags.StringVar(&r.ca, "ca", "", "trust the CAs in this PEM `FILE` too")
+	flags.BoolVar(&r.insecure, "insecure", false, "skip certificate verification")
+	flags.BoolVar(&r.http3, "h3", false, "use HTTP/3; needs an https URL")
 	flags.StringVar(&r.token, "token", "", "send this bearer `TOKEN` (or FRESHET_TOKEN)")
 	return r
 }
