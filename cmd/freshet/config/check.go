@@ -29,6 +29,7 @@ func (l *loader) check() {
 		}
 	}
 	l.checkCluster()
+	l.checkMirror()
 	l.checkRules()
 	l.checkDev()
 	names := map[string]int{}

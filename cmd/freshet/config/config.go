@@ -40,6 +40,7 @@ type Config struct {
 	CORS     CORS     `key:"cors"`
 	Cluster  Cluster  `key:"cluster"`
 	History  History  `key:"history"`
+	Mirror   Mirror   `key:"mirror"`
 
 	Heartbeat  time.Duration `key:"heartbeat"`   // silence after which a stream gets a comment line
 	Stall      time.Duration `key:"stall"`       // a subscriber that takes no byte for this long is closed

@@ -149,6 +149,12 @@ history:                      # what topics keep, on the disk too, so that a rel
                               # read as the topics can, so keep it to the relay's user; "" or off: a restart forgets everything
   flush: 1s                   # when the power fails, or the relay is killed, at most so much is missing, and who has seen it is told
 
+mirror:                       # a read-only relay outside the cluster, which pulls topics while they have subscribers
+  of: []                      # URLs of the public listeners of relays or other mirrors, with failover among them
+  token: ""                   # a read token, for private topics and revocations; used only with access.keys, ask or secret
+  ca: ""                      # PEM file with an authority to trust besides the system's
+  max_pulls: 10000            # topics that are pulled at once
+
 heartbeat: 15s                # a silent stream gets a comment line this often
 stall: 30s                    # a subscriber that takes no byte for this long is closed
 drain: 30s                    # on SIGTERM, send the subscribers away, one a millisecond, over this time at most

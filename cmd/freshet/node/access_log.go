@@ -32,6 +32,9 @@ func logAccess(log *slog.Logger, c *config.Config) {
 	if c.Access.Ask != "" {
 		readers = append(readers, "clients that access.ask allows")
 	}
+	if c.Mirror.On() {
+		publishers = nil
+	}
 	log.Info("access configured",
 		"read", cmp.Or(strings.Join(readers, "; "), "anyone: all topics are public"),
 		"publish", cmp.Or(strings.Join(publishers, "; "), "nobody"))

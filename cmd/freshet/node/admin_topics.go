@@ -49,6 +49,9 @@ func (n *Node) answerTopicList(query string) any {
 
 // localTopics returns this relay's input to catalog.Merge, never nil. Logs sort as their topics do.
 func (n *Node) localTopics(ctx context.Context, q catalog.Query) ([]catalog.Topic, error) {
+	if n.mirror != nil {
+		return n.mirroredTopics(q), nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	summaries, err := n.member.Summaries(ctx, sse.LogName(q.Prefix), sse.LogName(q.After), q.Limit+1)

@@ -21,6 +21,7 @@ import (
 	"freshet/cmd/freshet/upgrade"
 	"freshet/relay"
 	"freshet/relay/access"
+	"freshet/relay/mirror"
 )
 
 // A Node is one relay, with its listeners, its certificate and its feeds.
@@ -35,6 +36,7 @@ type Node struct {
 	certificates *certificateSet  // nil = no TLS
 	tickets      *tickets.Keyring // nil = session ticket keys are not shared
 	member       *membership
+	mirror       *mirror.Mirror // nil = the relay is none
 	revocations  *revocations
 	reloader     *reloader               // nil = the configuration is not read again
 	background   []func(context.Context) // other functions that run until the relay has ended
@@ -57,7 +59,7 @@ type Options struct {
 func Open(c *config.Config, o Options) (*Node, error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(buildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	n := &Node{metrics: registry, dev: c.Dev, log: o.Log}
+	n := &Node{metrics: registry, dev: c.Dev && !c.Mirror.On(), log: o.Log}
 	var errs [4]error
 	n.certificates, errs[0] = openCertificates(c.TLS, o.Log)
 	n.feeds, errs[1] = feeds.Open(c, o.Log, registry)
@@ -87,8 +89,14 @@ func (n *Node) openRelay(c *config.Config, pages http.Handler) (err error) {
 	}
 	rc.Logs, rc.Ready, rc.Others = n.member, n.member.ready, n.member.askAudience
 	rc.Upstream, rc.Archive = n.feeds.Upstream(), n.feeds.Archive()
+	if err := n.openMirror(c, &rc); err != nil {
+		return err
+	}
 	if n.relay, err = relay.New(rc); err != nil {
 		return err
+	}
+	if n.mirror != nil {
+		n.mirror.Attach(n.relay)
 	}
 	n.revocations = newRevocations(n.relay, n.member, rc.Topics.Age, n.log)
 	n.background = append(n.background, n.revocations.run)
@@ -118,7 +126,8 @@ func Check(c *config.Config) error {
 	_, feedsErr := feeds.Open(c, quiet, nil)
 	_, clusterErr := newMembership(c, quiet, nil, nil)
 	_, accessErr := access.New(AccessConfig(c), access.Host{})
-	return errors.Join(certErr, feedsErr, clusterErr, accessErr, checkHistory(c.History))
+	_, mirrorErr := mirrorTrust(c.Mirror)
+	return errors.Join(certErr, mirrorErr, feedsErr, clusterErr, accessErr, checkHistory(c.History))
 }
 
 // Run serves until ctx ends, and for drain_delay after that. Then it ends all streams, and returns nil.
@@ -141,6 +150,7 @@ func (n *Node) Run(ctx context.Context) error {
 		stopServing() // if it has failed, the relay cannot continue
 	})
 	rest.Go(func() { n.awaitSuccessor(serving, stopRest) })
+	n.awaitUpstream(serving)
 	left := make(chan struct{})
 	rest.Go(func() {
 		defer close(left)

@@ -16,7 +16,7 @@ import (
 var Reloadable = []string{
 	"publish.tokens", "access", "cors", "compress.except", "log.level", "log.requests",
 	"feeds", "limits.connections", "limits.subscribers", "limits.publishes", "limits.address_share",
-	"limits.memory", "topics.rules", "topics.ids", "listen.admin_token",
+	"limits.memory", "topics.rules", "topics.ids", "mirror.token", "listen.admin_token",
 }
 
 func isReloadable(key string) bool {
@@ -60,6 +60,9 @@ func (r *reloader) reload() (done Reloaded, err error) {
 	}
 	next := relayConfig(c)
 	next.Topics.Rules = reloadedRules(r.current.Topics, c.Topics)
+	if err := prepareMirrorReload(r.current, c, next.Topics.Rules); err != nil {
+		return done, err
+	}
 	if err := r.node.relay.Reload(next); err != nil {
 		return done, err
 	}
@@ -67,6 +70,7 @@ func (r *reloader) reload() (done Reloaded, err error) {
 		r.node.revocations.begin()
 	}
 	useFeeds()
+	r.node.configureMirror(c)
 	r.level.Set(levelOf(c.Log))
 	for _, key := range config.Changes(r.current, c) {
 		if isReloadable(key) {

@@ -27,7 +27,7 @@ type Census struct {
 func (n *Node) census() Census {
 	return Census{
 		Census: n.relay.Census(TopLines), Region: n.member.Region, Feeds: n.feeds.Census(),
-		Version: n.member.Version, Memory: n.member.Usage().Bytes,
+		Version: n.member.Version, Memory: n.memoryUsed(),
 	}
 }
 

@@ -1,0 +1,122 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"slices"
+	"time"
+
+	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/internal/catalog"
+	"freshet/relay"
+	"freshet/relay/mirror"
+	"freshet/ringbuf"
+)
+
+// openMirror makes a mirror the source of rc's topics, if c asks for one. The node remains a
+// cluster of one, which has no topics.
+func (n *Node) openMirror(c *config.Config, rc *relay.Config) error {
+	if !c.Mirror.On() {
+		return nil
+	}
+	trust, err := mirrorTrust(c.Mirror)
+	if err != nil {
+		return err
+	}
+	n.mirror = mirror.New(mirror.Config{
+		Of: c.Mirror.Of, TLS: trust, MaxPulls: c.Mirror.MaxPulls,
+		Linger: c.Topics.Linger, Forget: c.Topics.Forget, Log: n.log, Metrics: n.metrics,
+	})
+	n.configureMirror(c)
+	rc.Logs, rc.Upstream, rc.Archive, rc.Ready = n.mirror, n.mirror, nil, n.mirror.Ready
+	clearAges(rc.Topics.Rules)
+	n.background = append(n.background, func(ctx context.Context) { _ = n.mirror.Run(ctx) })
+	switch restricted := restrictsReading(c.Access); {
+	case c.Mirror.Token != "" && !restricted:
+		n.log.Warn("mirror.token is not used: without access.keys or access.ask a mirror serves only public topics")
+	case c.Mirror.Token == "" && restricted:
+		n.log.Warn("mirror.token is not set: this mirror gets no private topics and no revocations")
+	case c.Access.Secret != "":
+		n.log.Warn("access.secret lets this mirror sign tokens: prefer access.keys or access.ask")
+	}
+	return nil
+}
+
+// configureMirror applies the settings that can be reloaded.
+func (n *Node) configureMirror(c *config.Config) {
+	if n.mirror == nil {
+		return
+	}
+	if n.mirror.SetAddressShare(c.Limits.AddressShare); restrictsReading(c.Access) {
+		n.mirror.SetToken(c.Mirror.Token)
+	}
+}
+
+// prepareMirrorReload adapts rules for a mirror. It refuses a change that could open topics to
+// everybody which were pulled with the token.
+func prepareMirrorReload(inUse, next *config.Config, rules *ringbuf.Rules) error {
+	switch {
+	case !inUse.Mirror.On():
+		return nil
+	case !next.Mirror.On():
+		return errors.New("mirror.of: removing it needs a restart")
+	case restrictsReading(inUse.Access) != restrictsReading(next.Access) || !slices.Equal(inUse.Access.Public, next.Access.Public):
+		return errors.New("access: at a mirror, changing which topics are public needs a restart")
+	}
+	clearAges(rules)
+	return nil
+}
+
+func restrictsReading(a config.Access) bool { return a.Secret != "" || a.Keys != "" || a.Ask != "" }
+
+// clearAges leaves the age of events to the upstream's rules.
+func clearAges(rules *ringbuf.Rules) {
+	rules.Default.Age = 0
+	for i := range rules.List {
+		rules.List[i].Age = 0
+	}
+}
+
+// awaitUpstream waits briefly for a mirror's first connection.
+func (n *Node) awaitUpstream(ctx context.Context) {
+	if n.mirror == nil {
+		return
+	}
+	select {
+	case <-n.mirror.Tried():
+	case <-time.After(historyTimeout):
+	case <-ctx.Done():
+	}
+}
+
+func (n *Node) memoryUsed() int {
+	if n.mirror != nil {
+		return n.mirror.Usage().Bytes
+	}
+	return n.member.Usage().Bytes
+}
+
+// mirroredTopics is localTopics at a mirror.
+func (n *Node) mirroredTopics(q catalog.Query) []catalog.Topic {
+	list := []catalog.Topic{}
+	for _, t := range n.mirror.Topics(q.Prefix, q.After, q.Limit+1) {
+		row := catalog.Topic{
+			Topic: t.Name, Events: t.Ring.Len(), Keys: t.Ring.Keys(), Bytes: t.Ring.Bytes(),
+			Viewers: n.relay.SubscribersOf(t.Name), Partial: t.Ring.Partial(), Ended: t.Ended,
+		}
+		if e, ok := t.Ring.At(t.Ring.Head()); ok {
+			row.Age = new(float64(max(0, time.Since(e.Commit).Milliseconds())) / 1000)
+		}
+		list = append(list, row)
+	}
+	return list
+}
+
+func mirrorTrust(c config.Mirror) (*tls.Config, error) {
+	if c.CA == "" {
+		return nil, nil
+	}
+	roots, err := config.Authorities("mirror.ca", c.CA)
+	return &tls.Config{RootCAs: roots}, err
+}
