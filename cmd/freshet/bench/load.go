@@ -33,7 +33,8 @@ type Load struct {
 	Keys        int     // how many keys the events of a topic have, in turn; 0 = none
 	Every       string  // the pace of the streams, such as 1s; "" = none. Events that the relay skips for a newer one of the same key count as delivered
 
-	watch watchlist
+	watch     watchlist
+	mirroring mirroring
 
 	Idle     time.Duration // how long the streams are open before the first event
 	Warmup   time.Duration // how long to publish before the measurement

@@ -137,6 +137,9 @@ func (r *run) newSubscriber(stream int) (*subscriber, *http.Request) {
 	if r.watch.keys > 0 {
 		query.Set("keys", r.filter(stream, s))
 	}
+	if s.mirror = r.mirroring == asMirrors; s.mirror {
+		query.Set("format", "mirror.v1")
+	}
 	if r.Together {
 		target.Path = "/events"
 		query["topic"] = r.topics

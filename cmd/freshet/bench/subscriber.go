@@ -14,6 +14,7 @@ type subscriber struct {
 	gzip    *gzipStream // nil: the stream is not compressed
 	kind    uint8       // plainStream or otherStream
 	opened  bool        // the first block has come
+	mirror  bool        // it gets frames, not text
 	paced   bool        // the relay can skip events that are not the newest
 	all     []uint64    // numbers of the next events, if the stream has several topics
 	others  uint64      // events of other keys between two that pass its filter
@@ -32,6 +33,10 @@ func (s *subscriber) receive(p []byte, now time.Time, c *counts) error {
 	c.bytes += uint64(len(p))
 	if s.gzip != nil {
 		return s.gzip.receive(s, p, now, c)
+	}
+	if s.mirror {
+		s.frames(p, now, c)
+		return nil
 	}
 	s.text(p, now, c)
 	return nil

@@ -109,6 +109,14 @@ func (s *Suite) loadServer(ctx context.Context, l Load, server *child.Process) (
 	if l.Protocol == "h1" {
 		l.URL = l.PublishURL
 	}
+	if l.mirroring == atMirror {
+		mirror, err := s.startMirror(ctx, server)
+		if err != nil {
+			return nil, err
+		}
+		defer mirror.Kill()
+		server, l.URL, l.AdminURL = mirror, mirror.URL("public"), mirror.URL("admin")
+	}
 	l.ServerPID, l.Insecure, l.Progress = server.PID(), true, s.Log
 	l.Duration = cmp.Or(l.Duration, s.Each)
 	r, err := l.Run(ctx)

@@ -44,6 +44,9 @@ var suiteCases = []suiteCase{
 	{name: "watchlist: 2,000 TLS viewers of 50 keys of 50,000, as many matches", load: watching(Load{Connections: 2000}, 45_000), settings: watchSettings, judge: cpuAgainst(filtered, 1.2)},
 	{name: "watchlist: 10,000 TLS viewers of 50 keys of 5,000, every=1s", load: watching(Load{Connections: 10_000, Every: "1s"}, 0), settings: watchSettings, judge: writeASecond},
 
+	{name: "1,000 TLS h2 connections at a mirror", load: Load{Connections: 1000, Rate: 20, mirroring: atMirror}, judge: againstNoMirrors(1.1)},
+	{name: "1,000 simulated mirrors of a relay", load: Load{Connections: 1000, Rate: 20, mirroring: asMirrors}, judge: againstNoMirrors(2)},
+
 	{name: idleConnections, load: idle(Load{Connections: 10_000}), judge: memoryAtMost(10)},
 	{name: idleStreams, load: idle(Load{Connections: 100, Streams: 1000}), judge: memoryAtMost(0.4)},
 	{name: "1,000,000 idle streams", load: idle(Load{Connections: 1000, Streams: 1000, Burst: 1}), judge: memoryAtMost(0.4)},
