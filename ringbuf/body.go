@@ -20,7 +20,7 @@ const (
 
 // cutField returns the value of the first line if it has the prefix, and the lines after it.
 func cutField(body []byte, prefix string) (value, rest []byte) {
-	if !hasPrefix(body, prefix) {
+	if len(body) == 0 || body[0] != prefix[0] || !hasPrefix(body, prefix) {
 		return nil, body
 	}
 	body = body[len(prefix):]
@@ -79,7 +79,11 @@ type header struct {
 
 func headerOf(body []byte) header {
 	key, remove, rest := cutKey(body)
-	h := header{key, remove, IsControl(body), hasPrefix(rest, snapshotLine), -1}
+	h := header{key: key, remove: remove, control: key == nil && IsControl(body), complete: -1}
+	if len(rest) > 0 && rest[0] == 'd' { // data, as in nearly all events
+		return h
+	}
+	h.snapshot = hasPrefix(rest, snapshotLine)
 	if text, _ := cutField(rest, completePrefix); text != nil {
 		if n, err := strconv.Atoi(string(text)); err == nil {
 			h.complete = n

@@ -3,7 +3,6 @@ package ringbuf
 import (
 	"errors"
 	"math"
-	"strconv"
 )
 
 // A Position is the place of an event in its topic's log, and its permanent name. Sequences begin with 1, and
@@ -34,9 +33,9 @@ func (p Position) String() string {
 }
 
 func (p Position) append(b []byte) []byte {
-	b = strconv.AppendUint(b, p.Epoch, 36)
+	b = appendBase36(b, p.Epoch)
 	b = append(b, '-')
-	return strconv.AppendUint(b, p.Seq, 36)
+	return appendBase36(b, p.Seq)
 }
 
 // ParsePosition parses only what String returns (no capitals, signs or leading zeros), so that equal
@@ -172,4 +171,15 @@ func (l lineage) leadsTo(head Position) bool {
 		}
 	}
 	return len(l) > 0 && l[len(l)-1].First <= head.Seq+1 && l.at(head.Seq) == head
+}
+
+// appendBase36 runs twice for every event. Unlike strconv, it divides by a constant, which is faster.
+func appendBase36(dst []byte, n uint64) []byte {
+	var text [13]byte
+	for i := len(text) - 1; ; i-- {
+		text[i] = "0123456789abcdefghijklmnopqrstuvwxyz"[n%36]
+		if n /= 36; n == 0 {
+			return append(dst, text[i:]...)
+		}
+	}
 }
