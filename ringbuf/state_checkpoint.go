@@ -69,6 +69,7 @@ func (r *Ring) Restore(c Checkpoint) {
 	defer r.mu.Unlock()
 	v, base, keeps := r.view.Load(), r.oldest.Load()-1, r.limits.Keys > 0
 	s := newState(0, 0)
+	s.order = make([]slot, 0, len(c.Events))
 	s.lostBefore.Store(c.Horizon.LostBefore)
 	s.restated.Store(c.Horizon.Restated)
 

@@ -1,6 +1,10 @@
 package agree
 
-import "freshet/ringbuf"
+import (
+	"slices"
+
+	"freshet/ringbuf"
+)
 
 // A follower fetches a large state in parts, one at a time. So the parent holds no copy for it,
 // and each part delays the parent's other topics only briefly.
@@ -37,6 +41,7 @@ const (
 // stateFetch is a Begin that waits for its state.
 type stateFetch struct {
 	begin  Begin
+	parts  [][]Entry
 	queued []Entries
 	bytes  int // of queued
 }
@@ -82,12 +87,13 @@ func (r *Relay) onStatePart(t *topic, from string, m StatePart) {
 	if t.role != follower || fetch == nil || u.parent != from || u.serial != m.Serial {
 		return
 	}
-	b := &fetch.begin
-	b.Copy.State = append(b.Copy.State, m.Entries...)
+	fetch.parts = append(fetch.parts, m.Entries)
 	if n := len(m.Entries); m.Detail == nil && n > 0 {
 		r.askState(t, m.Entries[n-1].Seq)
 		return
 	}
+	b := &fetch.begin
+	b.Copy.State, fetch.parts = slices.Concat(fetch.parts...), nil
 	u.fetch, b.InParts, b.Goal, b.Copy.Detail = nil, false, m.Goal, m.Detail
 	r.onBegin(t, from, *b)
 	for _, entries := range fetch.queued {

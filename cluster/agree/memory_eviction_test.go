@@ -218,8 +218,8 @@ func TestEvictionsSurviveRestart(t *testing.T) {
 			t.Errorf("%s has %s after the restart, and had %s", name, got, want)
 		}
 	}
-	if got := after.Usage().Partial; got != topics/2 {
-		t.Errorf("%d states are partial, want those of low priority", got)
+	if got := holdings(after, "low/1") + "; " + holdings(after, "t/0"); got != "0 events, 0 keys, partial; 0 events, 2 keys" {
+		t.Errorf("the oldest topics have %s, want a state lost only at low priority", got)
 	}
 }
 
