@@ -71,6 +71,7 @@ function showCharts(relays) {
   /** @param {(r: Relay) => number} value */
   const sum = value => relays.reduce((total, r) => total + value(r), 0);
   draw("viewers", sum(r => r.now.subscribers));
+  if (samples.length < 2) return; // no rates yet
   draw("deliveries", sum(deliveryRate));
   const timed = sum(r => increase(r.before.timed, r.now.timed));
   draw("delay", timed ? 1000 * sum(r => increase(r.before.delay, r.now.delay)) / timed : charts.delay.at(-1) ?? 0);
