@@ -34,6 +34,7 @@ func TestTopPage(t *testing.T) {
 	defer builtins.Body.Close()
 	chromium.Await(t, ctx, "topics have the names of built-in properties", `["constructor1", "__proto__1"].every(row => topics.textContent.includes(row))`)
 	chromium.Await(t, ctx, "a feed lags", `/^dead[1-9]/.test(feeds.rows[1]?.textContent)`)
+	chromium.Await(t, ctx, "its status is shown", `/(connecting|down)$/.test(feeds.rows[1].textContent)`)
 	refused, err := http.Post(relay.URL("plain")+"/events/scores/match-42", "", strings.NewReader(strings.Repeat("x", 65)))
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,55 @@
+package story
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"freshet/cmd/freshet/chromium"
+)
+
+func TestAdminPageWithToken(t *testing.T) {
+	t.Parallel()
+	const token = "the-admin-token-of-this-test"
+	relay := startRelay(t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "listen.admin_token="+token, "-set", "limits.memory=64MiB")
+	publish := func(path, data string) {
+		response, err := http.Post(relay.URL("plain")+"/events/"+path, "", strings.NewReader(data))
+		if err != nil || response.StatusCode != http.StatusCreated {
+			t.Fatal(response, err)
+		}
+		response.Body.Close()
+	}
+	for i := range 16 {
+		publish(fmt.Sprint("chat/", i), "hello")
+	}
+	publish("quotes/a&b?key=AAPL", "old")
+	ctx := chromium.Open(t)
+	if err := chromedp.Do(ctx, chromedp.Navigate(relay.URL("admin"))); err != nil {
+		t.Fatal(err)
+	}
+	step := func(what, action, expected string) {
+		t.Helper()
+		chromium.Await(t, ctx, what, action+"; true")
+		// Signing in reloads the page, and an evaluation fails meanwhile.
+		for ctx.Err() == nil {
+			if ok, _ := chromedp.Run(ctx, chromedp.Evaluate[bool](expected)); ok {
+				return
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		t.Fatalf("%s: timed out waiting for %s", what, expected)
+	}
+	step("open", "", `!login.hidden && dashboard.hidden`)
+	step("wrong token", `token.value = "wrong"; login.requestSubmit()`, `loginError.textContent.includes("rejected")`)
+	step("sign in", `token.value = "`+token+`"; login.requestSubmit()`, `relays.textContent.includes("of 64 MiB") && catalog.rows.length == 16`)
+	step("next page", `next.click()`, `catalog.rows.length == 3 && next.disabled`)
+	step("search", `search.value = "quo"; search.dispatchEvent(new Event("input"))`, `catalog.rows.length == 2`)
+	step("inspect", `catalog.querySelector("a").click()`, `inspector.open && state.rows[1].textContent == "AAPLold"`)
+	publish("quotes/a&b?key=AAPL", "<b>new</b>")
+	step("follow", "", `state.rows[1].textContent == "AAPL<b>new</b>" && state.rows.length == 2 && tail.rows.length == 3`)
+	step("sign out", `dismiss.click(); signOut.click()`, `!login.hidden && sessionStorage.length == 0`)
+}
