@@ -29,7 +29,7 @@ func TestCensus(t *testing.T) {
 	eventually(t, "all events are delivered", func() bool { return r.Census(1).Deliveries == 3 })
 	got := r.Census(10)
 	want := Census{
-		Subscribers: 4, Deliveries: 3, Refused: map[string]uint64{"subscribers": 1}, TopicCount: 2,
+		Subscribers: 4, Deliveries: 3, Refused: map[string]uint64{"subscribers": 1}, TopicCount: 2, MemoryLimit: 256 << 20,
 		Topics:  []topic.Census{{Topic: "b", Subscribers: 3}, {Topic: "a", Subscribers: 1, Head: 3}},
 		Clients: []clients.Share{{Client: netip.MustParsePrefix("127.0.0.1/32"), Taken: 4}},
 		Slow:    []push.Slow{},
