@@ -25,7 +25,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.8.0
 
 # What the tests start besides Go: a command and the Debian package that has it.
 NEEDS   := chromium:chromium nghttp:nghttp2-client gtlsclient:ngtcp2-client node:nodejs npm:npm python3:python3 php:php-cli curl:curl buildah:buildah cc:gcc
-SERVERS := nginx:nginx haproxy:haproxy varnishd:varnish caddy:caddy prometheus:prometheus promtool:prometheus nats-server:nats-server redis-server:redis-server
+SERVERS := nginx:nginx nginx:libnginx-mod-nchan haproxy:haproxy varnishd:varnish caddy:caddy prometheus:prometheus promtool:prometheus nats-server:nats-server redis-server:redis-server
 
 SUDO  := $(if $(filter 0,$(shell id -u)),,sudo)
 
@@ -78,10 +78,15 @@ quickrace: tools ## run the quick concurrent packages under the race detector
 	go test -race -timeout $(TIMEOUT) $(QUICK)
 
 .PHONY: bench
-bench: build ## compare freshet with the kernel's own cost, then run the micro benchmarks (ARGS="..." passes flags)
+bench: build ## run the comparison with nchan, the load suites and the microbenchmarks (ARGS="..." passes flags to the suites)
+	$(MAKE) compare ARGS=
 	$(BIN)/freshet bench -suite $(ARGS)
 	$(BIN)/freshet bench -cluster $(ARGS)
 	go test -run '^$$' -bench . -timeout $(TIMEOUT) ./...
+
+.PHONY: compare
+compare: build $(BIN)/servers/.unpacked ## benchmark freshet beside nginx with nchan (ARGS="-h" lists the flags)
+	go run ./cmd/freshet/internal/compare $(ARGS)
 
 .PHONY: chaos
 chaos: ## kill, stop and part real relays for two minutes (ARGS="-seed 7" repeats a schedule, "-chaos 10m" goes on)

@@ -1,0 +1,106 @@
+//go:build linux
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+)
+
+const eventBytes = 200
+
+// eventData returns an event that carries its number in the topic and the time it was due.
+func eventData(number int, due time.Time) string {
+	head := fmt.Sprintf("#%09d %019d ", number, due.UnixNano())
+	return head + strings.Repeat("x", eventBytes-len(head))
+}
+
+func topicPath(topic int) string { return fmt.Sprint("/events/t", topic) }
+
+// A publisher posts to its topics round-robin, over up to 16 keep-alive connections. It does not
+// wait for responses, so a server that stalls is charged the latency of every event held up.
+type publisher struct {
+	topics int
+	queues []chan string // of requests; a topic always uses the same one
+	host   string
+	sent   int
+}
+
+func newPublisher(ctx context.Context, address string, topics int, fail func(error)) *publisher {
+	p := &publisher{topics: topics, host: address}
+	for range min(topics, 16) {
+		queue := make(chan string, 4096)
+		p.queues = append(p.queues, queue)
+		go func() { fail(postAll(ctx, address, queue)) }()
+	}
+	return p
+}
+
+func (p *publisher) publishNext(ctx context.Context) {
+	topic := p.sent % p.topics
+	request := postRequest(p.host, topicPath(topic), eventData(p.sent/p.topics+1, time.Now()))
+	select {
+	case p.queues[topic%len(p.queues)] <- request:
+		p.sent++
+	case <-ctx.Done():
+	}
+}
+
+func postRequest(host, path, data string) string {
+	return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s",
+		path, host, len(data), data)
+}
+
+// postAll sends requests on one connection until the queue is closed or ctx ends.
+func postAll(ctx context.Context, address string, queue <-chan string) error {
+	tcp, err := net.Dial("tcp", address)
+	if err != nil {
+		return err
+	}
+	closeWith(ctx, tcp)
+	in := bufio.NewReader(tcp)
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case request, ok := <-queue:
+			if !ok {
+				return nil
+			}
+			if err := roundTrip(tcp, in, request); err != nil {
+				return fmt.Errorf("publish: %w", err)
+			}
+		}
+	}
+}
+
+func roundTrip(tcp net.Conn, in *bufio.Reader, request string) error {
+	_ = tcp.SetDeadline(time.Now().Add(stallLimit))
+	if _, err := io.WriteString(tcp, request); err != nil {
+		return err
+	}
+	response, err := http.ReadResponse(in, nil)
+	if err != nil {
+		return err
+	}
+	body, err := io.ReadAll(response.Body)
+	if response.StatusCode/100 != 2 {
+		return fmt.Errorf("%s: %q", response.Status, body)
+	}
+	return err
+}
+
+// atRate calls f n times on a fixed schedule, or until ctx ends.
+func atRate(ctx context.Context, perSecond, n int, f func()) {
+	began := time.Now()
+	for i := 0; i < n && ctx.Err() == nil; i++ {
+		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(perSecond))))
+		f()
+	}
+}

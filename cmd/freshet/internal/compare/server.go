@@ -1,0 +1,210 @@
+//go:build linux
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	_ "embed"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"freshet/cmd/freshet/child"
+)
+
+// A contender is a program under test. start gets a scratch directory that holds tls.pem.
+type contender struct {
+	name  string
+	start func(ctx context.Context, dir string) (*server, error)
+}
+
+// A server is a running contender.
+type server struct {
+	public, plain string // HOST:PORT
+	adminURL      string // empty for nchan
+	statePath     string // format of the path that subscribes to a topic from its state
+	pids          []int
+	stop          func()
+}
+
+func freshet(binary string) contender {
+	return contender{filepath.Base(binary), func(ctx context.Context, dir string) (*server, error) {
+		keys := filepath.Join(dir, "tls.pem")
+		cmd := exec.CommandContext(ctx, binary, "run", "-until-stdin-ends", "-dev",
+			"-public", "127.0.0.1:0", "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0",
+			"-set", "tls.cert="+keys, "-set", "tls.key="+keys,
+			"-set", "log.level=error", "-set", "limits.address_share=1")
+		cmd.Stderr = os.Stderr
+		p, err := child.Start(cmd)
+		if err != nil {
+			return nil, err
+		}
+		return &server{
+			public:   strings.TrimPrefix(p.URL("public"), "https://"),
+			plain:    strings.TrimPrefix(p.URL("plain"), "http://"),
+			adminURL: p.URL("admin"), statePath: "/events/%s?from=state",
+			pids: []int{p.PID()}, stop: func() { _ = p.Kill() },
+		}, nil
+	}}
+}
+
+const nchanName = "nchan"
+
+//go:embed nginx.conf
+var nginxConfig string
+
+// findNchan returns the module that the Makefile unpacks beside nginx, or else Debian's path.
+func findNchan() string {
+	const installed = "/usr/lib/nginx/modules/ngx_nchan_module.so"
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		unpacked := filepath.Join(dir, "servers", installed)
+		if _, err := os.Stat(unpacked); err == nil {
+			return unpacked
+		}
+	}
+	return installed
+}
+
+func nchan(module string) contender {
+	return contender{nchanName, func(ctx context.Context, dir string) (*server, error) {
+		addresses, err := child.FreeAddresses(2)
+		if err != nil {
+			return nil, err
+		}
+		s := &server{public: addresses[0], plain: addresses[1], statePath: "/state?topic=%s"}
+		workers := runtime.GOMAXPROCS(0)
+		if err := errors.Join(copyModule(dir, module), writeNginxConfig(dir, workers, s)); err != nil {
+			return nil, err
+		}
+		cmd := exec.Command("nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr")
+		cmd.Stderr = os.Stderr
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+		if err := cmd.Start(); err != nil {
+			return nil, err
+		}
+		master := cmd.Process.Pid
+		ctx, exited := context.WithCancelCause(ctx)
+		go func() { exited(fmt.Errorf("nginx exited: %v", cmd.Wait())) }()
+		s.stop = func() {
+			_ = syscall.Kill(-master, syscall.SIGKILL)
+			<-ctx.Done()
+		}
+		// The master listens before it forks.
+		started := func() int64 { return int64(len(childrenOf(master))) }
+		if err := await(ctx, "nginx workers", int64(workers), started); err != nil {
+			s.stop()
+			return nil, err
+		}
+		s.pids = append(childrenOf(master), master)
+		return s, nil
+	}}
+}
+
+// copyModule copies nchan into dir. Its compiled-in temporary directory needs root to create, and
+// version 1.3.6 rejects nchan_message_temp_path as a duplicate, so the copy gets a relative path
+// of the same length. Events of this size never go there.
+func copyModule(dir, module string) error {
+	code, err := os.ReadFile(module)
+	if err != nil {
+		return err
+	}
+	code = bytes.ReplaceAll(code, []byte("/var/lib/nginx/body"), []byte("nchan-message-files"))
+	return os.WriteFile(filepath.Join(dir, "nchan.so"), code, 0o700)
+}
+
+func writeNginxConfig(dir string, workers int, s *server) error {
+	var files unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {
+		return err
+	}
+	config := strings.NewReplacer("{public}", s.public, "{plain}", s.plain,
+		"{workers}", fmt.Sprint(workers), "{files}", fmt.Sprint(files.Max),
+		"{connections}", fmt.Sprint(min(files.Max, 20_000)), // preallocated, so not generous
+	).Replace(nginxConfig)
+	return os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(config), 0o600)
+}
+
+func childrenOf(parent int) (pids []int) {
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err == nil && procField(entry.Name()+"/status", "PPid") == strconv.Itoa(parent) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// procField returns the value of the first line "name: value" in a file below /proc, if any.
+func procField(file, name string) string {
+	text, _ := os.ReadFile("/proc/" + file)
+	for line := range strings.Lines(string(text)) {
+		if key, value, _ := strings.Cut(line, ":"); strings.TrimSpace(key) == name {
+			return strings.TrimSpace(value)
+		}
+	}
+	return ""
+}
+
+// cpuTime returns the user and system time of processes. Unlike /proc, which counts 10 ms ticks,
+// their CPU clocks resolve a short trial.
+func cpuTime(pids ...int) (sum time.Duration, err error) {
+	for _, pid := range pids {
+		var used unix.Timespec
+		clock := int32(^pid<<3 | 2) // as clock_getcpuclockid(3) computes it
+		if err := unix.ClockGettime(clock, &used); err != nil {
+			return 0, fmt.Errorf("read the CPU clock of process %d: %w", pid, err)
+		}
+		sum += time.Duration(used.Nano())
+	}
+	return sum, nil
+}
+
+// residentMiB sums proportional set sizes, so that pages shared by nginx's workers count once.
+func (s *server) residentMiB() (sum float64, err error) {
+	for _, pid := range s.pids {
+		var kib float64
+		if _, err := fmt.Sscan(procField(fmt.Sprint(pid, "/smaps_rollup"), "Pss"), &kib); err != nil {
+			return 0, fmt.Errorf("read the memory of process %d: %w", pid, err)
+		}
+		sum += kib / 1024
+	}
+	return sum, nil
+}
+
+// writeCertificate writes a self-signed ECDSA P-256 certificate and its key to dir/tls.pem.
+func writeCertificate(dir string) error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	template := &x509.Certificate{
+		DNSNames: []string{"localhost"}, NotBefore: time.Now(), NotAfter: time.Now().AddDate(1, 0, 0),
+	}
+	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		return err
+	}
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return err
+	}
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
+	return os.WriteFile(filepath.Join(dir, "tls.pem"), text, 0o600)
+}

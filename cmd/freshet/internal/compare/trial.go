@@ -1,0 +1,163 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"os"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// stallLimit is how long a trial waits without progress.
+const stallLimit = 30 * time.Second
+
+// A trial is one scenario against one server. Its first error cancels ctx, after which every step
+// returns at once and the samples are discarded; so scenarios need no error handling.
+type trial struct {
+	options
+	name     string
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	server   *server
+	audience *audience
+	samples  []sample
+}
+
+func runTrial(ctx context.Context, o options, name string, s scenario, c contender) ([]sample, error) {
+	dir, err := os.MkdirTemp("", "freshet-compare-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	if err := writeCertificate(dir); err != nil {
+		return nil, err
+	}
+	t := &trial{options: o, name: name}
+	t.ctx, t.cancel = context.WithCancelCause(ctx)
+	defer t.cancel(nil)
+	if t.server, err = c.start(ctx, dir); err != nil {
+		return nil, err
+	}
+	defer t.server.stop()
+	t.audience = &audience{address: t.server.public, fail: t.check}
+	s.run(t)
+	return t.samples, context.Cause(t.ctx)
+}
+
+func (t *trial) check(err error) {
+	if err != nil {
+		t.cancel(err)
+	}
+}
+
+func (t *trial) record(m metric, value float64) { t.samples = append(t.samples, sample{m, value}) }
+
+func (t *trial) scaled(n int) int { return max(1, int(float64(n)*t.scale)) }
+
+// events returns how many events are measured at a rate.
+func (t *trial) events(perSecond int) int {
+	return max(1, int(t.duration.Seconds()*float64(perSecond)))
+}
+
+// watch opens viewers. Connection i subscribes to topic i modulo topics.
+func (t *trial) watch(connections, streams, topics int) {
+	t.check(parallel(connections, 32, func(i int) error {
+		c, err := t.audience.connect(t.ctx, topicPath(i%topics))
+		for n := 1; n < streams && err == nil; n++ {
+			err = c.subscribe(topicPath(i % topics))
+		}
+		if err == nil {
+			go c.watch()
+		}
+		return err
+	}))
+}
+
+// warmUp returns a publisher whose first event on each topic has reached its viewers.
+func (t *trial) warmUp(topics, viewersPerTopic int) *publisher {
+	// nchan responds before the worker that owns the channel knows of the subscriber.
+	time.Sleep(200 * time.Millisecond)
+	p := newPublisher(t.ctx, t.server.plain, topics, t.check)
+	t.deliver(t.ctx, p, 5000, topics, viewersPerTopic)
+	return p
+}
+
+// deliver publishes n events, or fewer if until ends, and waits for all their deliveries.
+func (t *trial) deliver(until context.Context, p *publisher, perSecond, n, viewersPerTopic int) []delivery {
+	atRate(until, perSecond, n, func() { p.publishNext(t.ctx) })
+	t.check(await(t.ctx, "deliveries", int64(p.sent*viewersPerTopic), t.audience.delivered.Load))
+	return t.audience.takeDeliveries()
+}
+
+// measure returns the server's CPU time during phase, in microseconds.
+func (t *trial) measure(phase func()) float64 {
+	runtime.GC()
+	var profiling sync.WaitGroup
+	defer profiling.Wait()
+	if t.profile && t.server.adminURL != "" {
+		profiling.Go(func() { t.check(t.saveProfile()) })
+		time.Sleep(100 * time.Millisecond) // the profiler does not signal its start
+	}
+	before, err := cpuTime(t.server.pids...)
+	t.check(err)
+	phase()
+	after, err := cpuTime(t.server.pids...)
+	t.check(err)
+	return float64(after-before) / float64(time.Microsecond)
+}
+
+func (t *trial) saveProfile() error {
+	response, err := http.Get(fmt.Sprint(t.server.adminURL, "/debug/pprof/profile?seconds=", math.Ceil(t.duration.Seconds())))
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("CPU profile: %s", response.Status)
+	}
+	profile, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(t.out, t.name+".pprof"), profile, 0o644)
+}
+
+// parallel calls f(0) to f(n-1) on several goroutines, each of which stops at its first error.
+func parallel(n, workers int, f func(i int) error) error {
+	var next atomic.Int64
+	var group sync.WaitGroup
+	errs := make([]error, workers)
+	for w := range workers {
+		group.Go(func() {
+			for i := int(next.Add(1)); i <= n && errs[w] == nil; i = int(next.Add(1)) {
+				errs[w] = f(i - 1)
+			}
+		})
+	}
+	group.Wait()
+	return cmp.Or(errs...)
+}
+
+// await polls count until it reaches want.
+func await(ctx context.Context, what string, want int64, count func() int64) error {
+	for best, since := int64(0), time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		switch got := count(); {
+		case got >= want:
+			return nil
+		case got > best:
+			best, since = got, time.Now()
+		case time.Since(since) > stallLimit:
+			return fmt.Errorf("%s: %d of %d, and no more for %v", what, got, want, stallLimit)
+		}
+	}
+	return context.Cause(ctx)
+}
