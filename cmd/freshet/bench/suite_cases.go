@@ -41,7 +41,7 @@ var suiteCases = []suiteCase{
 
 	{name: unfiltered, load: Load{Connections: 2000, Topics: 100, Keys: 50, Rate: 2000, Idle: idleTime}, settings: watchSettings, judge: delivered},
 	{name: filtered, load: watching(Load{Connections: 2000, Idle: idleTime}, 0), settings: watchSettings, judge: filterCost(1.3, 2)},
-	{name: "watchlist: 2,000 TLS viewers of 50 keys of 50,000, as many matches", load: watching(Load{Connections: 2000}, 45_000), settings: watchSettings, judge: cpuAgainst(filtered, 1.2)},
+	{name: "watchlist: 2,000 TLS viewers of 50 keys of 50,000, as many matches", load: watching(Load{Connections: 2000, Idle: idleTime}, 45_000), settings: watchSettings, judge: cpuAgainst(filtered, 1.2)},
 	{name: "watchlist: 10,000 TLS viewers of 50 keys of 5,000, every=1s", load: watching(Load{Connections: 10_000, Every: "1s"}, 0), settings: watchSettings, judge: writeASecond},
 
 	{name: "1,000 TLS h2 connections at a mirror", load: Load{Connections: 1000, Rate: 20, mirroring: atMirror}, judge: againstNoMirrors(1.1)},
