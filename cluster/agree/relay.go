@@ -20,7 +20,7 @@ type Config struct {
 	Rules *ringbuf.Rules
 
 	Silence  time.Duration // a peer that owes an answer for this long is replaced; 1 s
-	Inquiry  time.Duration // a candidate waits this long for the last answer; 500 ms
+	Inquiry  time.Duration // a candidate waits this long for the last answer, plus the round trip; 500 ms
 	Patience time.Duration // a publish that no owner has committed fails after this; 5 s
 	Reach    time.Duration // a subscriber waits this long for the log to reach its last id; 2 s
 	Linger   time.Duration // a relay goes on following a topic without subscribers for this long; 30 s
@@ -57,7 +57,10 @@ type Relay struct {
 	detourDue   instant            // when to try again to make a detour; zero: never
 	lastLost    instant            // when a relay last disappeared without having said that it leaves; zero: none has
 
-	surveyed map[string]Surveyed // answers since Unsafe was last called
+	surveyed   map[string]Surveyed // each relay's latest answer; see Unsafe
+	surveyedAt uint64              // views when surveyed was last emptied
+
+	roundTrip func(peer string) time.Duration // see SetRoundTrip; nil: all are zero
 
 	topics      map[string]*topic
 	filled      int                    // topics that are not empty

@@ -19,9 +19,12 @@ func (Survey) About() string   { return "" }
 func (Surveyed) About() string { return "" }
 
 // Unsafe returns the relays whose topics may lack an owner or a standby, this one included, and the number of such topics. The number is
-// zero for a relay that has not answered since the last call. If the result is empty, all topics of the cluster have both. Each call asks
-// all relays again.
+// zero for a relay that has not answered since the view or a link last changed. If the result is empty, all topics of the cluster have
+// both. Each call asks all relays again, and uses each one's latest answer, so calls may be less than a round trip apart.
 func (r *Relay) Unsafe() map[string]int {
+	if r.surveyed == nil || r.surveyedAt != r.views {
+		r.surveyed, r.surveyedAt = map[string]Surveyed{}, r.views
+	}
 	unsafe := map[string]int{}
 	if n := r.Count().waiting(); n > 0 {
 		unsafe[r.cfg.Name] = n
@@ -35,10 +38,11 @@ func (r *Relay) Unsafe() map[string]int {
 		}
 		r.send(m.Name, Survey{})
 	}
-	r.surveyed = map[string]Surveyed{}
 	return unsafe
 }
 
 func (r *Relay) onSurvey(from string) {
-	r.send(from, Surveyed{r.peers[from].State, uint64(r.Count().waiting())})
+	if p := r.peers[from]; p != nil {
+		r.send(from, Surveyed{p.State, uint64(r.Count().waiting())})
+	}
 }

@@ -31,9 +31,17 @@ func (r *Relay) startTakeover(t *topic) {
 	r.decideTakeover(t)
 }
 
+// SetRoundTrip sets a function that returns the round-trip time to a relay. A candidate waits that
+// much longer for the relay's answer: the standby, whose log matters most, is usually far away.
+func (r *Relay) SetRoundTrip(f func(peer string) time.Duration) { r.roundTrip = f }
+
 func (r *Relay) inquire(t *topic, name string) {
 	c := t.cand
-	c.asked[name], c.until = true, r.now.Add(r.cfg.Inquiry)
+	wait := r.cfg.Inquiry
+	if r.roundTrip != nil {
+		wait += r.roundTrip(name)
+	}
+	c.asked[name], c.until = true, max(c.until, r.now.Add(wait))
 	r.send(name, Inquire{Topic(t.name), c.epoch, t.knownOwner})
 	r.at(t, c.until)
 }
