@@ -78,10 +78,13 @@ type link struct {
 	done    chan struct{} // closed when closed is set
 	ended   chan struct{} // closed after the last message was received
 
+	overdue *time.Timer // fires when nothing was read for pingOverdue
+
 	handling       atomic.Bool   // receive has not returned yet
 	lastHeard      atomic.Int64  // Unix nanoseconds of the last byte
 	lastTaken      atomic.Int64  // Unix nanoseconds when the peer last accepted a write, or when there was nothing to write
 	delay          atomic.Int64  // round trip of a ping, nanoseconds
+	measured       atomic.Bool   // delay is set
 	ahead          atomic.Int64  // the peer's clock minus this one's, nanoseconds, less the time that the ping took
 	received, sent atomic.Uint64 // bytes, compressed
 	sentText       atomic.Uint64 // bytes before compression
@@ -95,6 +98,7 @@ func (r wireReader) Read(b []byte) (int, error) {
 	n, err := r.l.wire.Read(b)
 	if n > 0 {
 		r.l.lastHeard.Store(time.Now().UnixNano())
+		r.l.overdue.Reset(pingOverdue)
 		r.l.received.Add(uint64(n))
 		r.l.wire.traffic.received.Add(uint64(n))
 	}
@@ -124,12 +128,14 @@ func newLink(peer string, w wire) *link {
 		w.traffic = new(traffic)
 	}
 	l := &link{peer: peer, wire: w, began: time.Now(), wake: make(chan struct{}, 1), done: make(chan struct{}), ended: make(chan struct{})}
+	l.overdue = time.NewTimer(pingOverdue)
 	l.lastHeard.Store(l.began.UnixNano())
 	l.lastTaken.Store(l.began.UnixNano())
 	if l.wire.now == nil {
 		l.wire.now = time.Now
 	}
 	l.pending = appendPing(nil, l.wire.now().UnixNano())
+	l.wakeWriter()
 	return l
 }
 
@@ -215,31 +221,8 @@ func (l *link) run(ctx context.Context, receive func(agree.Message)) error {
 	return l.closed
 }
 
-// watchSilence ends the link when nothing was heard for maxSilence.
-func (l *link) watchSilence() {
-	t := time.NewTicker(pingEvery / 3)
-	defer t.Stop()
-	last := time.Now()
-	for {
-		select {
-		case <-l.done:
-			return
-		case now := <-t.C:
-			// Bytes may have come that are not read yet: because this process was stopped, or because receive is slow.
-			if now.Sub(last) > maxSilence/2 || l.handling.Load() {
-				l.lastHeard.Store(now.UnixNano())
-			}
-			last = now
-			if now.UnixNano()-l.lastHeard.Load() > int64(maxSilence) {
-				l.end(errSilent)
-				return
-			}
-		}
-	}
-}
-
 func (l *link) write() error {
-	ping, pings := time.NewTicker(pingEvery), 0
+	ping, pings := time.NewTimer(untilPing()), 0
 	defer ping.Stop()
 	var w io.Writer = wireWriter{l}
 	releaseIdle := func(time.Time) {}
@@ -257,6 +240,7 @@ func (l *link) write() error {
 			return nil
 		case <-l.wake:
 		case now := <-ping.C:
+			ping.Reset(untilPing())
 			releaseIdle(now)
 			clock := int64(0)
 			if pings%echoEvery == 0 {
@@ -362,6 +346,7 @@ func (l *link) handlePing(clock int64) {
 	switch {
 	case clock < 0:
 		l.delay.Store(l.wire.now().UnixNano() + clock)
+		l.measured.Store(true)
 		return
 	case clock == 0:
 		return

@@ -43,9 +43,10 @@ type Links struct {
 
 	onRefused func(from netip.Addr) // called when a connection was closed before its peer had authenticated
 
-	mu       sync.Mutex // guards peers, what is in each, and records; not held during callbacks
+	mu       sync.Mutex // guards peers, what is in each, records and unlinked; not held during callbacks
 	peers    map[string]*peer
 	records  map[string]*peerRecord // of relays in peers, and of those that left it within the last hour
+	unlinked chan struct{}          // wakes reportLost; nil: it does not run yet
 	handlers sync.WaitGroup         // goroutines that run or dial a link
 }
 
@@ -215,6 +216,7 @@ func (ls *Links) peer(name string) *peer {
 			ls.records[name] = &peerRecord{lastHeard: p.since}
 		}
 		ls.records[name].goneSince = time.Time{}
+		ls.noteUnlinked()
 	}
 	return p
 }
@@ -252,31 +254,6 @@ func (ls *Links) allLinked() bool {
 	return true
 }
 
-// reportLost calls onDown for relays that have had no link for pingEvery: a broken link may be back in a moment.
-func (ls *Links) reportLost(ctx context.Context) {
-	t := time.NewTicker(50 * time.Millisecond)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-t.C:
-			var lost []string
-			ls.mu.Lock()
-			for name, p := range ls.peers {
-				if p.link == nil && !p.reportedDown && now.Sub(p.since) > pingEvery {
-					p.reportedDown = true
-					lost = append(lost, name)
-				}
-			}
-			ls.mu.Unlock()
-			for _, name := range lost {
-				ls.onDown(name)
-			}
-		}
-	}
-}
-
 // runLink runs a link to a peer until it ends.
 func (ls *Links) runLink(ctx context.Context, name string, w wire) error {
 	w.compressors, w.traffic, w.now = &ls.compressors, &ls.traffic, ls.clock
@@ -308,6 +285,7 @@ func (ls *Links) runLink(ctx context.Context, name string, w wire) error {
 		if p.link, p.since = nil, time.Now(); errors.Is(err, errSilent) {
 			p.since = heard // the silence was long enough
 		}
+		ls.noteUnlinked()
 	}
 	ls.mu.Unlock()
 	if errors.Is(err, agree.ErrMessage) {

@@ -47,6 +47,8 @@ type Members struct {
 	onJoinFailed func(attempts int) // called with the number of failed attempts at addresses of Join; nil: none
 	onRefused    func(netip.Addr)   // called when a connection was closed before its peer had authenticated; nil: none
 
+	roundTrip func(name string) time.Duration // see Links.roundTrip; nil: unknown
+
 	list        *memberlist.Memberlist // static after start; nil: this relay is a cluster of one
 	log         *gossipLog
 	addresses   *addressBook
@@ -73,7 +75,7 @@ func (m *Members) profile() (*memberlist.Config, error) {
 	c := memberlist.DefaultLANConfig()
 	c.Name = m.Name
 	c.Label = m.Cluster
-	c.ProbeInterval = 300 * time.Millisecond
+	c.ProbeInterval = probeInterval
 	c.ProbeTimeout = 150 * time.Millisecond
 	c.SuspicionMult = 3
 	c.SuspicionMaxTimeoutMult = 2
@@ -120,7 +122,7 @@ func (m *Members) start(ctx context.Context, link string) error {
 	m.alive = map[string]Member{}
 	m.wake = make(chan struct{}, 1)
 	m.addresses = newAddressBook()
-	m.log = &gossipLog{log: m.Log}
+	m.log = &gossipLog{log: m.Log, distant: m.isDistant}
 	config, err := m.profile()
 	if err != nil {
 		return err
@@ -135,7 +137,7 @@ func (m *Members) start(ctx context.Context, link string) error {
 	if err != nil {
 		return err
 	}
-	config.Transport = t
+	config.Transport = probeTransport{t, m}
 	if m.list, err = memberlist.Create(config); err != nil {
 		t.Shutdown()
 		return fmt.Errorf("gossip on %s: %w", m.Gossip, err)

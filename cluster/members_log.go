@@ -18,7 +18,8 @@ import (
 // keeps its level, since a stranger can record packets and send them again and again.
 type gossipLog struct {
 	log     *slog.Logger
-	closing atomic.Bool // this relay leaves: memberlist now logs errors of its own closed sockets
+	distant func(name string) bool // see Members.isDistant; nil: no relay is
+	closing atomic.Bool            // this relay leaves: memberlist now logs errors of its own closed sockets
 
 	mu     sync.Mutex // guards logged
 	logged logLimit
@@ -57,7 +58,7 @@ func (g *gossipLog) Write(line []byte) (int, error) {
 			level = slog.LevelDebug
 		}
 	}
-	if g.closing.Load() {
+	if g.closing.Load() || g.isDistantProbe(text) {
 		level = slog.LevelDebug
 	}
 	if level > slog.LevelDebug {

@@ -73,6 +73,7 @@ type Node struct {
 	started       chan struct{}            // closed when the loop takes inputs
 	joined        chan struct{}            // closed when this relay is ready
 	expectMet     atomic.Bool              // it has reached Expect relays once
+	metOwner      atomic.Bool              // a relay that may own topics has been in view
 	notReady      atomic.Pointer[error]    // why it is not ready yet
 	keyCount      atomic.Int64             // publish keys that are remembered
 	outdated      atomic.Pointer[[]string] // see Outdated
@@ -162,6 +163,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	defer listener.Close()
 	n.openLinks(ctx, identity)
+	n.relay.SetRoundTrip(n.links.roundTrip)
 	n.roster = newRoster(n.Name, n.Log, n.links.silentFor)
 	if n.Metrics != nil {
 		n.Metrics.MustRegister(newTopicMetrics(n), newLinkMetrics(n.links), newSettingsMetric(n))
@@ -172,6 +174,7 @@ func (n *Node) Run(ctx context.Context) error {
 		Protocol: Protocol, maxProtocol: supportedProtocols.max, version: n.Version, Log: n.Log, Network: n.Network,
 		onJoinFailed: func(attempts int) { n.metrics.unjoined.Add(float64(attempts)) },
 		onRefused:    n.countRefused("gossip"),
+		roundTrip:    n.links.roundTrip,
 	}
 	if err := n.members.start(ctx, listener.Addr().String()); err != nil {
 		return err

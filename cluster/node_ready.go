@@ -41,14 +41,18 @@ const (
 // becomeReady takes a relay that starts through its states. Starting: it finds the others, and links to them. Joining: it may get topics.
 // Ready: all topics of the cluster have an owner and a standby. It returns an error if another relay has the same name.
 func (n *Node) becomeReady(ctx context.Context) error {
-	for began := time.Now(); ; {
+	for began, found := time.Now(), false; ; {
 		if !pause(ctx, meetInterval) {
 			return nil
 		}
-		if address, found := n.members.confirmNameConflict(); found {
+		if address, taken := n.members.confirmNameConflict(); taken {
 			return fmt.Errorf("cluster.name: a relay at %s is called %q, too: each needs a name of its own", address, n.Name)
 		}
-		met := len(n.members.Alive()) > 1 || len(n.Join) == 0
+		others := len(n.members.Alive()) > 1
+		if others && !found { // far from the others, finding them and linking to them each take seconds
+			began, found = time.Now(), true
+		}
+		met := others || len(n.Join) == 0
 		if met && n.links.allLinked() || time.Since(began) > meetTimeout {
 			break
 		}

@@ -26,7 +26,7 @@ const (
 type Answers map[string]func(argument string) any
 
 const (
-	askTimeout     = time.Second // for each relay
+	askTimeout     = time.Second // for each relay, plus the round trips of TCP, TLS and the request
 	maxAnswerBytes = 1 << 20
 )
 
@@ -58,7 +58,8 @@ func (n *Node) Loads(ctx context.Context, most int) map[string]int {
 }
 
 // Ask asks all other relays in view, and returns their answers by name. T is the type that the relay's function in Answers returns.
-// question returns what to ask a relay: NAME, NAME/ARGUMENT, or "" for nothing. Relays that do not answer within a second are left out.
+// question returns what to ask a relay: NAME, NAME/ARGUMENT, or "" for nothing. Relays that take over a second, not counting
+// network latency, are left out.
 func Ask[T any](ctx context.Context, n *Node, question func(relay string) string) map[string]T {
 	return askPeers[T](ctx, n, n.others(), func(relay string) string {
 		if q := question(relay); q != "" {
@@ -105,7 +106,7 @@ func askPeers[T any](ctx context.Context, n *Node, peers []Member, pathFor func(
 
 // askPeer asks a relay a question.
 func askPeer[T any](ctx context.Context, ls *Links, m Member, path string) (answer T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout+3*ls.roundTrip(m.Name))
 	defer cancel()
 	transport, scheme := ls.transport(ctx, m.Name)
 	defer transport.CloseIdleConnections()

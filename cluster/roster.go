@@ -106,6 +106,9 @@ func (r *roster) linkUp(name string) {
 
 // linkDown notes that a relay has had no link for a moment.
 func (r *roster) linkDown(now time.Time, name string) {
+	if !r.linked[name] {
+		return // the first link to a distant relay takes longer than that
+	}
 	delete(r.linked, name)
 	if s := r.relays[name]; s != nil && s.inView && s.State != agree.Draining {
 		r.markLost(now, s)

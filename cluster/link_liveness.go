@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"time"
+)
+
+// An idle relay spends more CPU on waking up than on its pings. So all links ping at the same
+// instant, and nothing polls while they are healthy.
+
+const (
+	pingOverdue  = maxSilence / 2 // of silence; then it is checked every silenceCheck
+	silenceCheck = 100 * time.Millisecond
+	maxRoundTrip = 600 * time.Millisecond // a longer measurement shows a stall, not distance
+)
+
+// untilPing returns the time to the next multiple of pingEvery on the wall clock. Nearby relays with
+// synchronized clocks therefore also receive their pings together. Correctness does not depend on it.
+func untilPing() time.Duration {
+	now := time.Now()
+	return now.Truncate(pingEvery).Add(pingEvery).Sub(now)
+}
+
+// watchSilence ends the link when nothing was heard for maxSilence.
+func (l *link) watchSilence() {
+	defer l.overdue.Stop()
+	for {
+		select {
+		case <-l.done:
+			return
+		case due := <-l.overdue.C:
+			// Bytes may be waiting unread, because this process was stopped or receive is slow.
+			now := time.Now()
+			if now.Sub(due) > pingEvery || l.handling.Load() {
+				l.lastHeard.Store(now.UnixNano())
+			}
+			if now.UnixNano()-l.lastHeard.Load() >= int64(maxSilence) {
+				l.end(errSilent)
+				return
+			}
+			l.overdue.Reset(silenceCheck)
+		}
+	}
+}
+
+// roundTrip returns the last measured round-trip time to a relay. It is maxRoundTrip before the first
+// measurement, and 0 once the link has ended.
+func (ls *Links) roundTrip(name string) time.Duration {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	p := ls.peers[name]
+	switch {
+	case p == nil, p.link == nil && ls.records[name].links > 0:
+		return 0
+	case p.link == nil, !p.link.measured.Load():
+		return maxRoundTrip
+	}
+	return min(max(time.Duration(p.link.delay.Load()), 0), maxRoundTrip)
+}
+
+// reportLost calls onDown for relays that have had no link for pingEvery: a broken link may be back
+// in a moment.
+func (ls *Links) reportLost(ctx context.Context) {
+	unlinked := make(chan struct{}, 1)
+	ls.mu.Lock()
+	ls.unlinked = unlinked
+	ls.mu.Unlock()
+	for {
+		lost, wait := ls.takeLost()
+		next := time.After(wait)
+		for _, name := range lost {
+			ls.onDown(name)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-unlinked:
+		case <-next:
+		}
+	}
+}
+
+// takeLost returns the relays to report as down, and how long until the next one is due.
+func (ls *Links) takeLost() (lost []string, wait time.Duration) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	wait = time.Hour
+	for name, p := range ls.peers {
+		if p.link != nil || p.reportedDown {
+			continue
+		}
+		if left := pingEvery - time.Since(p.since); left > 0 {
+			wait = min(wait, left)
+		} else {
+			p.reportedDown = true
+			lost = append(lost, name)
+		}
+	}
+	return lost, wait
+}
+
+// noteUnlinked tells reportLost that a relay has no link. The caller holds mu.
+func (ls *Links) noteUnlinked() {
+	select {
+	case ls.unlinked <- struct{}{}:
+	default:
+	}
+}
