@@ -6,7 +6,7 @@ import (
 	"freshet/cluster/agree"
 )
 
-// ErrNoOwnerInView is returned when nothing can be published or resumed here: all relays in view serve subscribers only, start, or leave.
+// ErrNoOwnerInView is returned when nothing can be published or opened here: all relays in view serve subscribers only, start, or leave.
 var ErrNoOwnerInView error = &Refusal{Status: http.StatusServiceUnavailable, Reason: "no relay that may own topics is in view (cluster.role)"}
 
 // CheckOwners returns ErrNoOwnerInView if no relay in view may own topics. It returns nil while this relay starts, since it does not know
@@ -21,6 +21,15 @@ func (n *Node) CheckOwners() error {
 		return ErrNoOwnerInView
 	}
 	return nil
+}
+
+// CheckServing is CheckOwners until this relay has had a possible owner in view, and nil from then
+// on. An edge that loses its hubs still serves what it holds; one that never met any holds nothing.
+func (n *Node) CheckServing() error {
+	if n.metOwner.Load() {
+		return nil
+	}
+	return n.CheckOwners()
 }
 
 // hasOwner reports whether a relay in view may own topics.
@@ -52,6 +61,7 @@ func (o *ownerWarning) update(n *Node, self agree.State, view []agree.Member) {
 	for _, m := range view {
 		if canOwn(m) {
 			none = false
+			n.metOwner.Store(true)
 		}
 	}
 	if none == o.noOwner {

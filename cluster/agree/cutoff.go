@@ -1,10 +1,10 @@
 package agree
 
-// CutOff lists, in no order, the topics that have subscribers here and get no events, because this
-// relay has no working path to their owner.
+// CutOff lists, in no order, the topics that are held or wanted by subscribers here and get no
+// events, because this relay has no working path to their owner.
 func (r *Relay) CutOff() (names []string) {
 	for name, t := range r.topics {
-		if !t.open {
+		if !t.open && !t.opened {
 			continue
 		}
 		connected := r.complete(t)

@@ -47,9 +47,7 @@ var allFaults = []fault{
 		return []string{relay.URL("admin")}
 	}},
 	{"freshet-ownerless", []string{"FreshetPublishingFails", "FreshetRelayNotReady"}, func(s *scene) []string {
-		hub := s.member("hub", "", "-set", "cluster.role=hub")
-		edge := s.member("edge", hub.URL("gossip"), "-set", "cluster.role=edge")
-		_ = hub.Kill()
+		edge := s.member("edge", "", "-set", "cluster.role=edge") // one that had met a hub would stay ready
 		s.every(100*time.Millisecond, func() { s.publish(edge, "lost") })
 		return []string{edge.URL("admin")}
 	}},

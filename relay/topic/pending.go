@@ -74,7 +74,8 @@ func (s *Set) Over(name string, from Start) error {
 }
 
 // Join makes a client a subscriber of a topic, whose name must be valid. The error is clients.ErrFull if there are too
-// many topics, or clients.ErrShare if the client subscribes to too many topics to which nobody has published.
+// many topics, or clients.ErrShare if the client subscribes to too many topics to which nobody has published. It is
+// ErrNoLog if this relay lacks what the client needs and has no owner to get it from.
 //
 // Then call Waits until it returns false, and again whenever waker is woken. Then call Finish, and after that Begin or
 // Leave.
@@ -82,6 +83,10 @@ func (s *Set) Join(name string, from Start, client netip.Addr, waker push.Fanout
 	t, err := s.acquire(name, client)
 	if err != nil {
 		return nil, err
+	}
+	if !t.canServe(from) && s.isOwnerless() {
+		s.release(t)
+		return nil, ErrNoLog
 	}
 	t.refreshSource()
 	asked := time.Now()
@@ -117,7 +122,7 @@ func (p *Pending) lacks(n need) bool {
 	t := p.topic
 	switch n {
 	case needsUpstream:
-		return !p.following.hasAnswered()
+		return !p.following.hasAnswered() && !t.set.isOwnerless()
 	case needsLog:
 		return !t.complete.Load()
 	case needsEarlier:

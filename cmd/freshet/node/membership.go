@@ -89,7 +89,7 @@ func (m *membership) ready() error {
 		return errNotMember
 	default:
 	}
-	return cmp.Or(m.Ready(), m.CheckOwners())
+	return cmp.Or(m.Ready(), m.CheckServing())
 }
 
 // askAudience implements relay.Config.Others.

@@ -73,7 +73,7 @@ func TestEdgeWithoutOwners(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	hub.stop()
-	if code, _, body := edge.testAdmin(t, "/readyz"); code != http.StatusServiceUnavailable {
+	if code, _, body := edge.testAdmin(t, "/readyz"); code != http.StatusOK {
 		t.Errorf("the hub has left: %d: %s", code, body)
 	}
 	for deadline := time.Now().Add(10 * time.Second); ; {
@@ -84,6 +84,9 @@ func TestEdgeWithoutOwners(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the hub has left, and the topic seems owned: %s", body)
 		}
+	}
+	if got := edge.testRead(t, "k/a", 1); got[0] != "event" {
+		t.Errorf("without a hub: %q", got)
 	}
 }
 
