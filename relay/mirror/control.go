@@ -117,6 +117,27 @@ func (m *Mirror) readControl(ctx context.Context, i int) (linked bool, err error
 	}
 }
 
+// followRevocations reads the revocations of an upstream that is not the link's. That one may be cut
+// off from the cluster, while topics come from this one.
+func (m *Mirror) followRevocations(ctx context.Context, i int) {
+	for ; ctx.Err() == nil; sleep(ctx, tokenRetry) {
+		l, token := m.link.Load(), *m.token.Load()
+		if token == "" || l.err != nil || l.upstream == i {
+			continue
+		}
+		s, err := m.upstreams[i].openControl(ctx, token)
+		if err != nil {
+			continue
+		}
+		for kind, payload, err := s.next(); err == nil && kind != replication.KindTokenRefused; kind, payload, err = s.next() {
+			if kind == replication.KindRevocations {
+				m.relay.Learn(payload)
+			}
+		}
+		s.close()
+	}
+}
+
 // hangUpPrivate ends the pulls that use the token.
 func (m *Mirror) hangUpPrivate() {
 	for _, r := range m.byLastUse() {

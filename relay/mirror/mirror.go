@@ -9,7 +9,7 @@
 // topic has subscribers, and for Config.Linger after that. Then it is dropped, because it would
 // miss an erasure. During an outage it is kept.
 //
-// Run owns the goroutines: one for the control stream, one for each replica, and one for each id
+// Run owns the goroutines: one for each control stream, one for each replica, and one for each id
 // that is being resolved. Locks are taken in the order Mirror.mu, replica.mu, those of the Set.
 package mirror
 
@@ -106,6 +106,9 @@ func (m *Mirror) tokenFor(topic string) string {
 // Run replicates until ctx ends, and returns nil.
 func (m *Mirror) Run(ctx context.Context) error {
 	m.background.Go(func() { m.runControl(m.running) })
+	for i := range m.upstreams {
+		m.background.Go(func() { m.followRevocations(m.running, i) })
+	}
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for ctx.Err() == nil {

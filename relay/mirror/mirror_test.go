@@ -217,6 +217,15 @@ func TestAccess(t *testing.T) {
 			t.Error("a mirror without a token got revocations")
 		}
 
+		// The upstream in use does not learn of a revocation, but another does.
+		path := &site{t: t, handler: o.handler}
+		path.restore()
+		path.cut()
+		misled := newMirror(t, own, []*site{newOrigin(t, smallLimits, private), path}, private)
+		path.restore()
+		time.Sleep(2 * tokenRetry)
+		misled.expect("account/1?", ada, 403)
+
 		revoke("mirror")
 		first.expect("account/1?", bob, 503)
 		second.expect("account/1?", bob, 503)

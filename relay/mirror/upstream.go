@@ -11,7 +11,9 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +35,8 @@ type upstream struct {
 	queries *http.Transport // separate, since streams that wait for a query can fill the window
 	http1   *http.Transport
 	noH2C   atomic.Bool // a plain-text proxy without HTTP/2 stands in between
+
+	connecting chan struct{} // a semaphore; see roundTrip
 }
 
 func newUpstream(url string, trust *tls.Config) *upstream {
@@ -56,7 +60,7 @@ func newUpstream(url string, trust *tls.Config) *upstream {
 		}
 		return t
 	}
-	u := &upstream{url: strings.TrimRight(url, "/")}
+	u := &upstream{url: strings.TrimRight(url, "/"), connecting: make(chan struct{}, maxConnecting)}
 	u.streams, u.queries, u.http1 = transport(u.isPlain()), transport(u.isPlain()), transport(false)
 	return u
 }
@@ -135,7 +139,7 @@ func (u *upstream) open(ctx context.Context, r request) (_ *stream, err error) {
 	if r.lastID != "" {
 		req.Header.Set("Last-Event-ID", r.lastID)
 	}
-	res, err := transport.RoundTrip(req)
+	res, err := u.roundTrip(transport, req, r.topic != replication.ControlTopic)
 	if err != nil {
 		return nil, err
 	}
@@ -144,6 +148,27 @@ func (u *upstream) open(ctx context.Context, r request) (_ *stream, err error) {
 	}
 	s.body, s.frames = res.Body, bufio.NewReader(s)
 	return s, checkResponse(res, r.topic)
+}
+
+const maxConnecting = 8
+
+// roundTrip limits how many requests of topics look for a connection at once. When all connections
+// are full, net/http dials for each waiting request: thousands of handshakes after a failover.
+func (u *upstream) roundTrip(t *http.Transport, req *http.Request, ofTopic bool) (*http.Response, error) {
+	if !ofTopic {
+		return t.RoundTrip(req)
+	}
+	select {
+	case u.connecting <- struct{}{}:
+	case <-time.After(connectTimeout):
+		return nil, errSilent
+	case <-req.Context().Done():
+		return nil, req.Context().Err()
+	}
+	release := sync.OnceFunc(func() { <-u.connecting })
+	defer release()
+	trace := &httptrace.ClientTrace{WroteHeaders: release}
+	return t.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
 }
 
 func checkResponse(res *http.Response, topic string) error {
