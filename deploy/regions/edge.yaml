@@ -1,4 +1,5 @@
 # /etc/freshet/freshet.yaml of an edge: a relay near the viewers, one of two or more in its region. It never owns a topic.
+# It holds the cluster key, so it can publish and erase for all: in a less trusted place, run a mirror.
 # docs/operations/regions.md has the whole picture.
 listen:
   public: ":443"                       # TCP and UDP
