@@ -118,7 +118,7 @@ func (l *listener) admit(nc net.Conn) {
 	c := newConn(e, l.net.Addr(), nc)
 	begin := func() {
 		setSocketOptions(nc, e.UnsentBytes, e.Unacked)
-		e.arrivals.Go(func() { c.setUp(l) })
+		e.workers.run(&e.arrivals, func() { c.setUp(l) })
 	}
 	switch why := e.admission.admit(c, l.stopped(), begin); why {
 	case mustWait:

@@ -65,6 +65,7 @@ func (c *conn) abort(cause error) {
 	l.poll.forget(c)
 	_ = c.socket.close()
 	c.unsent, c.waiting = nil, nil
+	*c.peerSlot() = peerInfo{}
 	l.conns.remove(c)
 	l.connections.Add(-1)
 	c.engine.admission.remove(c)

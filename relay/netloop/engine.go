@@ -49,6 +49,7 @@ type Engine struct {
 	admission admission
 	untaken   *clients.Quota
 	counters  counters
+	workers   workers
 	handlers  sync.WaitGroup // goroutines of requests
 	arrivals  sync.WaitGroup // goroutines of connections before a loop or net/http has them
 	accepting sync.WaitGroup // goroutines of listeners
@@ -165,6 +166,8 @@ func (e *Engine) Run(ctx context.Context) error {
 			return fmt.Errorf("start event loop: %w", err)
 		}
 	}
+	e.workers.start()
+	defer e.workers.stop()
 	var loops sync.WaitGroup
 	failed := make(chan error, len(e.loops))
 	for _, l := range e.loops {

@@ -99,7 +99,7 @@ func (c *conn) begin(s *stream, fields []hpack.HeaderField, end bool) {
 	s.body = x
 	c.handlers++
 	c.loop.begun++
-	e.handlers.Go(x.serve)
+	e.workers.run(&e.handlers, x.serve)
 }
 
 // connKey is the key of the *conn in a request's context.
@@ -320,8 +320,9 @@ func (x *exchange) offer(p []byte, pooled *buffer, end bool) error {
 	if len(p) > 0 {
 		x.chunk, x.pooled = p, pooled
 	}
-	x.end = end
-	x.post()
+	if x.end = end; !end { // else finish posts, so that the loop wakes and writes once
+		x.post()
+	}
 	if theirs {
 		x.await()
 		return x.closed

@@ -37,7 +37,7 @@ func (c *conn) identify(l *listener) bool {
 		return true
 	}
 	c.remote = client
-	switch why := e.admission.identify(c, func() { e.arrivals.Go(func() { c.connect(l) }) }); why {
+	switch why := e.admission.identify(c, func() { e.workers.run(&e.arrivals, func() { c.connect(l) }) }); why {
 	case admitted:
 		return true
 	case mustWait:

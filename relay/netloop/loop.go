@@ -52,6 +52,7 @@ type loop struct {
 	in       [readSize]byte // last read
 	out      []byte         // to be sent on one connection
 	wire     []byte         // the same, encrypted
+	peers    [16]peerInfo   // of connections with recent requests
 	count    LoopStats
 	begun    int           // requests, in this turn
 	yielded  time.Duration // when it last let others run, on the loop's clock

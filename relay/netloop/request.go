@@ -1,8 +1,8 @@
 package netloop
 
 import (
+	"crypto/tls"
 	"net/http"
-	"net/textproto"
 	"net/url"
 	"strconv"
 	"strings"
@@ -12,11 +12,13 @@ import (
 
 // newRequest returns the http.Request of fields, which h2 has validated, or the status that refuses them.
 func (c *conn) newRequest(fields []hpack.HeaderField, end bool) (r *http.Request, status int) {
+	peer := c.peer()
 	r = &http.Request{
 		Proto: "HTTP/2.0", ProtoMajor: 2,
 		Header:     make(http.Header, len(fields)),
 		Body:       http.NoBody,
-		RemoteAddr: c.remote.String(),
+		RemoteAddr: peer.remote,
+		TLS:        peer.tls,
 	}
 	// Nearly all fields come once. One array has their values.
 	values := make([]string, len(fields))
@@ -40,7 +42,7 @@ func (c *conn) newRequest(fields []hpack.HeaderField, end bool) (r *http.Request
 			}
 			continue
 		}
-		name := textproto.CanonicalMIMEHeaderKey(f.Name)
+		name := canonicalName(f.Name)
 		if old := r.Header[name]; old == nil {
 			values[i] = f.Value
 			r.Header[name] = values[i : i+1 : i+1]
@@ -72,9 +74,27 @@ func (c *conn) newRequest(fields []hpack.HeaderField, end bool) (r *http.Request
 		}
 		r.URL = u
 	}
-	if c.secure != nil {
-		state := c.secure.ConnectionState()
-		r.TLS = &state
-	}
 	return r, 0
 }
+
+// peerInfo is what all requests of a connection share.
+type peerInfo struct {
+	conn   *conn
+	remote string
+	tls    *tls.ConnectionState
+}
+
+// peer caches its result in the loop, not in the connection, which is mostly idle.
+func (c *conn) peer() *peerInfo {
+	p := c.peerSlot()
+	if p.conn != c {
+		*p = peerInfo{conn: c, remote: c.remote.String()}
+		if c.secure != nil {
+			state := c.secure.ConnectionState()
+			p.tls = &state
+		}
+	}
+	return p
+}
+
+func (c *conn) peerSlot() *peerInfo { return &c.loop.peers[c.number%uint32(len(c.loop.peers))] }

@@ -150,10 +150,10 @@ const (
 // That is avoided if the client is about to end the request.
 func (b *requestBody) linger() {
 	b.mu.Lock()
-	expects := b.expects
+	expects, ended := b.expects, b.err != nil
 	b.mu.Unlock()
-	if expects {
-		return // the client waits, and sends nothing
+	if expects || ended {
+		return // the client sends nothing
 	}
 	b.setDeadline(time.Now().Add(lingerBody))
 	_, _ = io.CopyN(io.Discard, b, lingerBytes)

@@ -33,6 +33,9 @@ type response struct {
 	n         int // bytes in buf
 }
 
+// usualBlock is room for most header blocks, in bytes.
+const usualBlock = 160
+
 // errTaken is returned to a handler that writes after Take.
 var errTaken = errors.New("netloop: the answer was taken over")
 
@@ -181,11 +184,13 @@ func (w *response) begin(first []byte, end bool) {
 		h.Set("Content-Type", http.DetectContentType(first))
 	}
 	x := w.exchange
-	head := h2.AppendFields(nil, w.status, responseFields(h))
+	head := h2.AppendFields(make([]byte, 0, usualBlock), w.status, responseFields(h))
 	x.mu.Lock()
 	x.head = head
 	x.noBody = w.isHead() || !hasBody(w.status) || end && w.written == 0
-	x.post()
+	if !end { // see offer
+		x.post()
+	}
 	x.mu.Unlock()
 }
 
@@ -235,13 +240,16 @@ func responseFields(h http.Header) []hpack.HeaderField {
 		}
 	}
 	if !dated {
-		fields = append(fields, hpack.HeaderField{Name: "date", Value: time.Now().UTC().Format(http.TimeFormat)})
+		fields = append(fields, hpack.HeaderField{Name: "date", Value: date()})
 	}
 	return fields
 }
 
 // fieldName returns a name in lower case, and whether it is a token (RFC 9110 5.6.2).
 func fieldName(name string) (string, bool) {
+	if lower, ok := lowerNames[name]; ok {
+		return lower, true
+	}
 	for i := range len(name) {
 		c := name[i]
 		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("!#$%&'*+-.^_`|~", c) >= 0) {

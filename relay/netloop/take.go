@@ -39,7 +39,7 @@ func (w *response) takeOver(body push.Body, fanouts []push.Fanout) error {
 	}
 	w.taken = true
 	x := w.exchange
-	g := &takeover{body: body, fanouts: fanouts, head: h2.AppendFields(nil, http.StatusOK, responseFields(w.Header()))}
+	g := &takeover{body: body, fanouts: fanouts, head: h2.AppendFields(make([]byte, 0, usualBlock), http.StatusOK, responseFields(w.Header()))}
 	x.mu.Lock()
 	x.takeover = g
 	x.post()
@@ -63,7 +63,7 @@ func (c *conn) takeHTTP1(w http.ResponseWriter, r *http.Request, body push.Body,
 	t := &takenHTTP1{stream: s, takeover: takeover{body: body, fanouts: fanouts}}
 	header.Del("Content-Length")
 	if header.Get("Date") == "" {
-		header.Set("Date", time.Now().UTC().Format(http.TimeFormat))
+		header.Set("Date", date())
 	}
 	var head bytes.Buffer
 	if upgraded, ok := body.(duplex.Body); ok {
