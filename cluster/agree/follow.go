@@ -25,7 +25,7 @@ func (t *topic) fed() bool { return t.up.live && t.up.leaving.IsZero() }
 func (r *Relay) follow(t *topic) {
 	u := &t.up
 	needed := t.wanted() || len(t.unmerged) > 0 || !t.log.blank() && (!u.live || t.log.head() > t.log.visible)
-	if !needed {
+	if !needed && (t.empty() || !t.fed()) { // one that only publishes still gets events, and must rejoin
 		return
 	}
 	if !u.leaving.IsZero() { // the topic is wanted again
