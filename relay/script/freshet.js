@@ -50,7 +50,8 @@ class Following {
     this.#kept = after || from[0] === "-" ? null : new Map();
     this.#url(); // throws if invalid
 
-    const suspend = () => {
+    const suspend = ({ target }) => {
+      if (target.tagName) return; // a widget's own event of that name
       this.#suspended = true;
       this.#stop();
       this.#setStatus("waiting");
@@ -89,7 +90,7 @@ class Following {
     keys = listOf(keys);
     if (old && encode(old) === encode(keys)) return;
     const known = old ? old.filter((key) => !this.#added.includes(key)) : this.#keepsState ? ["*"] : [];
-    this.#added = this.#id ? keys.filter((key) => !covers(known, key)) : [];
+    this.#added = this.#id || this.#options.from === "live" ? keys.filter((key) => !covers(known, key)) : [];
     this.#keepsState = this.#keys = keys;
     if (this.#options.from !== "state") this.#kept = null;
     this.#topics.forEach((topic, index) => this.#forget(index, keys));
@@ -314,7 +315,7 @@ class Following {
   async #share() {
     const sharing = (this.#sharing = new AbortController());
     const { signal } = sharing;
-    const { login, withCredentials, from } = this.#options;
+    const { login, withCredentials, from, after } = this.#options;
     const identity = new TextEncoder().encode([this.#url(), !login, !withCredentials, this.#token]);
     const name = `freshet ${new Uint32Array(await crypto.subtle.digest("SHA-256", identity))}`;
     if (signal.aborted) return;
@@ -340,7 +341,7 @@ class Following {
     };
     channel.onmessage = ({ data: { term, id, status, blocks = [], history, isNew } }) => {
       if (!term) {
-        const kept = from === "live" ? [] : this.#kept?.values();
+        const kept = from === "live" && !after ? [] : this.#kept?.values(); // a replay is not live
         const marks = this.#topics.flatMap(({ down, end }) => [down, end]).filter(Boolean);
         return this.#broadcast?.(isNew && { history: !!kept && [...kept, ...marks] });
       }

@@ -76,3 +76,52 @@ test("only a string from login is a token", async (t) => {
   await new Promise((done) => follow(t, "a", { login: async () => new Response() }).on("status", done));
   assert.deepEqual(mock.calls.map((call) => call.arguments[1].headers.Authorization), [undefined, undefined]);
 });
+
+test("keys added before the stream opens get their value", async (t) => {
+  await publish(["a", "b"].map((key) => ({ topic: "early", key, data: key })));
+  const list = follow(t, "early", { from: "live", keys: ["a"] });
+  list.setKeys(["a", "b"]);
+  await until(() => !list.state().stale);
+  await publish([{ topic: "early", key: "a", data: "new" }]);
+  await until(() => list.state().has("a"));
+  assert.deepEqual([...list.state().values()].map(({ text }) => text), ["b", "new"]);
+});
+
+/**
+ * Provides a global of browsers until the test ends.
+ * @param {import("node:test").TestContext} t
+ * @param {string} name
+ * @param {unknown} value
+ */
+function provide(t, name, value) {
+  const before = Object.getOwnPropertyDescriptor(globalThis, name) ?? { value: undefined };
+  Object.defineProperty(globalThis, name, { value, configurable: true });
+  t.after(() => Object.defineProperty(globalThis, name, before));
+}
+
+test("a live tab does not get the replay of a leader that resumes", async (t) => {
+  let requests = 0;
+  provide(t, "navigator", { locks: { request: async (_name, _options, lead) => (requests++ ? new Promise(() => {}) : lead()) } });
+  await publish(["1", "2"].map((id) => ({ topic: "replay", id, data: id })));
+  const { fetch } = globalThis;
+  t.mock.method(globalThis, "fetch", (url, options) => pause(200).then(() => fetch(url, options))); // the tabs meet first
+  const [resumed, live] = [[], []];
+  follow(t, "replay", { from: "live", after: "1" }).on("message", ({ text }) => resumed.push(text));
+  await until(() => requests);
+  const tab = follow(t, "replay", { from: "live" }).on("message", ({ text }) => live.push(text));
+  await until(() => !tab.state().stale);
+  await publish([{ topic: "replay", data: "3" }]);
+  await until(() => resumed.includes("3") && live.includes("3"));
+  assert.deepEqual({ resumed, live }, { resumed: ["2", "3"], live: ["3"] });
+});
+
+test("only the page's own freeze event suspends the stream", async (t) => {
+  const listeners = new Map();
+  provide(t, "addEventListener", (type, listener) => listeners.set(type, listener));
+  const list = follow(t, "widget");
+  await until(() => !list.state().stale);
+  listeners.get("freeze")({ target: { tagName: "DATA-GRID" } });
+  assert.equal(list.state().stale, false);
+  listeners.get("freeze")({ target: {} });
+  assert.equal(list.state().stale, true);
+});
