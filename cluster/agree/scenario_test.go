@@ -139,7 +139,7 @@ func (s *scenario) deliver() {
 }
 
 func (s *scenario) transmit(from, to string, m Message) {
-	if m = (&world{mutate: s.mutate}).mutated(nil, nil, m); m == nil || !strings.Contains(s.side[from], to) {
+	if m = (&world{mutate: s.mutate}).mutated(nil, &node{r: s.relays[to], alive: true}, m); m == nil || !strings.Contains(s.side[from], to) {
 		return
 	}
 	wire := AppendMessage(nil, m)

@@ -36,7 +36,7 @@ const (
 var excuses = []excuse{
 	{restatedValue, false, 20, nil}, // it has a name of its own, and must itself come once
 	{"All copies lost", false, 4, func(r repeat) bool { return r.c.timesLost[r.s.topic][r.name()] > 0 }},
-	{"Origin replayed", false, 2, func(r repeat) bool { return r.c.strayRepeats[r.s.topic][r.name()] }},
+	{"Origin replayed", false, 0.5, func(r repeat) bool { return r.c.strayRepeats[r.s.topic][r.name()] }},
 	{"Ambiguous id", true, 5, func(r repeat) bool { return r.after(toldOfAmbiguity) }},
 	{"Replay after a crash", false, 5, func(r repeat) bool { return r.after(toldOfLoss) }},
 	{"Changed sides with an origin's id", true, 2, func(r repeat) bool {
@@ -45,14 +45,14 @@ var excuses = []excuse{
 	{"Published on both sides", false, 1, func(r repeat) bool {
 		return r.after(fromUnknownBranch) && r.c.committedApart(r.s.topic, r.s.seen[r.first].Position, r.s.seen[r.again].Position)
 	}},
-	{evictedEarly, false, 1, func(r repeat) bool {
+	{evictedEarly, false, 0.5, func(r repeat) bool {
 		at := r.s.seen[r.first].Position
 		return r.c.mergedTooLate(r.s.topic, r.name(), at) || r.after(rerouted) && r.c.evicted[r.s.topic][at]
 	}},
-	{"Overlapping partitions", false, 1, func(r repeat) bool {
+	{"Overlapping partitions", false, 0.3, func(r repeat) bool {
 		return r.s.revisited(r.first, r.again, r.s.seen[r.again].Position) || r.after(thirdBranch)
 	}},
-	{undetectable, true, 0.5, nil}, // see checker.reusedAfterCrash
+	{undetectable, true, 0.8, nil}, // see checker.reusedAfterCrash
 }
 
 // excused counts the first excuse that applies, and reports whether there is one.

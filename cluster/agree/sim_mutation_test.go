@@ -177,10 +177,10 @@ func TestMutations(t *testing.T) {
 		mutation
 		from int
 	}{
-		{skipFence, 134}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 10}, {forgetAlias, 10}, {doubleCommit, 1},
-		{forgetEpoch, 28}, {forgetItem, 28}, {forgetLost, 198}, {believeUnknown, 3470},
-		{switchOwner, 4}, {noDetours, 17}, {publishEarly, 100}, {trustGossip, 211}, {forgetEnd, 1}, {skipBatch, 1},
-		{mergeAsNew, 1}, {forgetState, 1},
+		{skipFence, 303}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 14}, {forgetAlias, 14}, {doubleCommit, 1},
+		{forgetEpoch, 119}, {forgetItem, 28}, {forgetLost, 4034},
+		{switchOwner, 4}, {noDetours, 17}, {publishEarly, 106}, {trustGossip, 418}, {forgetEnd, 4}, {skipBatch, 86},
+		{mergeAsNew, 14}, {forgetState, 1585},
 	} {
 		t.Run(string(m.mutation), func(t *testing.T) {
 			n := max(2000, *simSeeds)
@@ -202,8 +202,9 @@ func TestMutations(t *testing.T) {
 // Random schedules rarely need these steps of the protocol. Each script passes, and fails without its step.
 func TestScriptedMutations(t *testing.T) {
 	for m, passes := range map[mutation]func(*testing.T, mutation) bool{
-		keepPromises: ownerOutlivesACandidacy,
-		keepOldEpoch: feedOutlivesALostBranch,
+		keepPromises:   ownerOutlivesACandidacy,
+		keepOldEpoch:   feedOutlivesALostBranch,
+		believeUnknown: resumeWaitsForArrivals,
 	} {
 		if !passes(t, "") {
 			t.Errorf("the script for %q fails without the mutation", m)
@@ -240,4 +241,21 @@ func feedOutlivesALostBranch(t *testing.T, m mutation) bool {
 	}
 	return bring("a", s.epochs[feed]+5<<nonceBits) == Committed &&
 		bring("b", s.epochs[feed]) == Stale && bring("b", s.epochs[feed]) == Committed
+}
+
+// While the relays are still finding one another, a client comes with an id that only the last one knows.
+func resumeWaitsForArrivals(t *testing.T, m mutation) bool {
+	s := newScenario(t, "abc", smallRing)
+	s.mutate = m
+	for _, name := range s.names {
+		s.start(name)
+	}
+	s.pass(10 * time.Second)
+	s.connect("ab")
+	s.publish("b", "here")
+	s.publish("c", "there")
+	s.relays["b"].Resume(s.now, s.topic, s.head("c"), 1)
+	s.pass(200 * time.Millisecond)
+	s.split("abc")
+	return s.route.Found == Known
 }
