@@ -7,6 +7,18 @@ func (r *Ring) Partial() bool {
 	return partial
 }
 
+// Outdated reports whether a value that f selects precedes a gap in the log, so that its key may have
+// changed unseen. f can be nil. A Checkpoint does not carry gaps that are evicted.
+func (r *Ring) Outdated(f *KeyFilter) bool {
+	s := r.state.Load()
+	if s == nil {
+		return false
+	}
+	gap := CursorAfter(s.gap.Load())
+	_, found, _ := r.Changes(new(Cursor), StateQuery{Filter: f, Since: gap, UpTo: gap}) // a page without room
+	return found
+}
+
 // LostUpTo returns the sequence of the newest value that a partial state may have lost.
 func (r *Ring) LostUpTo() (seq uint64, partial bool) {
 	if s := r.state.Load(); s != nil {

@@ -163,7 +163,7 @@ func (r *reader) setFilter(f *ringbuf.KeyFilter) {
 }
 
 func (r *reader) readKeysAck(b *batch) readResult {
-	if !r.sub.is(quiet) && !b.offerControl(r, sse.TypeKeys, about{r.sub.topic.name, r.ring.Partial()}, r.resumeID()) {
+	if !r.sub.is(quiet) && !b.offerControl(r, sse.TypeKeys, about{r.sub.topic.name, r.isPartial()}, r.resumeID()) {
 		return readFull
 	}
 	r.keysAck = false

@@ -106,7 +106,7 @@ func (r *reader) readState(b *batch) readResult {
 		if empty {
 			inner = final
 		}
-		if !b.offerControl(r, sse.TypeState, about{s.topic.name, st.partial}, inner) {
+		if !b.offerControl(r, sse.TypeState, about{s.topic.name, st.partial || r.ring.Outdated(r.filter)}, inner) {
 			return readFull
 		}
 	case empty && !st.addedOnly: // the client's last id must not bring the state again
@@ -134,6 +134,9 @@ func (r *reader) readState(b *batch) readResult {
 	return readAgain
 }
 
+// isPartial reports whether the client's state may lack keys or have outdated values.
+func (r *reader) isPartial() bool { return r.ring.Partial() || r.ring.Outdated(r.filter) }
+
 // knows reports whether the client has the value of the event's key already.
 func (st *stateProgress) knows(e *ringbuf.Event) bool {
 	if st.known == nil {
@@ -160,7 +163,7 @@ func (r *reader) reviseState(b *batch, more, lost bool) bool {
 	}
 	partial := r.ring.Partial()
 	if b.page != nil {
-		st.partial, b.page.partial = partial, b.page.partial || partial
+		st.partial, b.page.partial = partial, b.page.partial || partial || r.ring.Outdated(r.filter)
 	} else if !st.begun && !s.is(quiet) {
 		st.partial = partial
 	}

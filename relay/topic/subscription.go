@@ -235,7 +235,7 @@ func (sub *Subscription) enter(m *merge, holder *clients.Holder, plain *Subscrib
 			}
 		}
 		sub.gap = sub.gap || b.gap != ""
-		sub.partial = sub.partial || r.state != nil && r.ring.Partial()
+		sub.partial = sub.partial || r.state != nil && r.isPartial()
 	}
 }
 
