@@ -17,6 +17,9 @@ type Mapper interface {
 	// They may share the message's data. An error is about the whole message; if it wraps
 	// ErrMessageLimit, the feed's topics get a gap.
 	Map(dst []sse.Event, message sse.Event, drop func(why error)) ([]sse.Event, error)
+	// Type returns the type that the mapping gives all events of a message, even one without items.
+	// It is "" if the mapping sets none, or takes it from the item.
+	Type(message sse.Event) string
 	// Topics returns the constant topics of the events, and the fixed prefixes of the other ones.
 	// Both are empty if events keep the topic of their message.
 	Topics() (names, prefixes []string)
@@ -69,6 +72,9 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 	}
 
 	events, err := p.mapMessage(m)
+	for i := range events {
+		events[i].RepairUTF8()
+	}
 	switch {
 	case errors.Is(err, ErrMessageLimit):
 		return p.lose(ctx, p.topic, err)
@@ -109,6 +115,8 @@ func (p *pull) mapMessage(m *sse.Event) (events []sse.Event, err error) {
 		return nil, fmt.Errorf("no item could be mapped: %w", dropped)
 	case len(p.mapped) == 0 && s.Snapshot != "" && typeOf(*m) == s.Snapshot:
 		p.mapped = p.emptySnapshot(*m)
+	case len(p.mapped) == 0 && s.Snapshot != "" && s.Mapper.Type(*m) == s.Snapshot:
+		p.mapped = p.emptySnapshot(sse.Event{Type: s.Snapshot})
 	}
 	if m.ID != "" && s.can.Resume {
 		for i := range p.mapped {

@@ -182,7 +182,7 @@ func sameValue(a, b sse.Event) bool {
 	return a.Type == b.Type && (bytes.Equal(a.Data, b.Data) || bytes.Equal(wireForm(a), wireForm(b)))
 }
 
-// wireForm returns an event as a log keeps it, with normalised line ends and valid UTF-8.
+// wireForm returns an event as a log keeps it, with normalised line ends.
 func wireForm(e sse.Event) []byte {
 	body, _ := e.AppendBody(nil) // the Sink refuses an event that cannot be encoded
 	return body

@@ -161,6 +161,16 @@ func (m *Mapping) appendItem(events []sse.Event, e sse.Event, s *scope) (_ []sse
 	return events, nil
 }
 
+// Type implements origin.Mapper.
+func (m *Mapping) Type(message sse.Event) string {
+	whole, err := parse(message.Data)
+	if err != nil {
+		return ""
+	}
+	kind, _ := m.kind.expand(&scope{message: whole, root: whole}, nil) // "" if a value is missing
+	return kind
+}
+
 // Produces implements origin.Mapper.
 func (m *Mapping) Produces(topic string, e sse.Event) bool {
 	item, err := parse(e.Data)

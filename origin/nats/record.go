@@ -28,6 +28,7 @@ func event(subject string, header nats.Header, data []byte, at place) sse.Event 
 			e.Remove = values[0] == "true"
 		}
 	}
+	e.RepairUTF8() // also for history, which does not pass through a Source
 	return e
 }
 

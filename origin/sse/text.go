@@ -2,6 +2,20 @@ package sse
 
 import "unicode/utf8"
 
+// RepairUTF8 replaces invalid UTF-8 in the type, key and data, as a Decoder does. It does not write
+// to the bytes of the old data.
+func (e *Event) RepairUTF8() {
+	if !utf8.ValidString(e.Type) {
+		e.Type = string(replaceInvalid([]byte(e.Type)))
+	}
+	if !utf8.ValidString(e.Key) {
+		e.Key = string(replaceInvalid([]byte(e.Key)))
+	}
+	if !utf8.Valid(e.Data) {
+		e.Data = replaceInvalid(e.Data)
+	}
+}
+
 // replaceInvalid replaces invalid UTF-8 as browsers do (WHATWG Encoding, section 4.1): bytes
 // that begin a character and do not complete it become one U+FFFD. Values can be decoded one
 // by one, since no line end is part of a character.

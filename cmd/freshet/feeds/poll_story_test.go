@@ -138,3 +138,13 @@ func TestProviderSettingsAreChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestPollPublishesInvalidUTF8Once(t *testing.T) {
+	play(t, `feeds: [{url: "http://o/", poll: 5s, topic: t, event_key: "{k}"}]`, func(s *stage) {
+		l := s.Listen("t", "")
+		for range 3 {
+			s.Poll("{\"k\":\"K\xf6ln\"}")
+		}
+		l.Want("* {\"k\":\"K\ufffdln\"}")
+	})
+}

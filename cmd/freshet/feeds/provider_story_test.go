@@ -194,3 +194,15 @@ func TestMaxEventNamesTheRelaysLimit(t *testing.T) {
 		s.WantLogged("bytes (limits.event_bytes)", true)
 	})
 }
+
+func TestEmptySnapshotWithAMappedType(t *testing.T) {
+	play(t, `feeds: [{url: "http://o/", topic: t, each: d, event_key: "{k}", event: "{$.type}", snapshot: reset}]`, func(s *stage) {
+		p := s.origin.WantRequest("").Respond(200)
+		p.Send(`{"type":"reset","d":[{"k":1}]}{"type":"update","d":[]}`)
+		time.Sleep(time.Second) // a snapshot waits for the log
+		s.WantState("t", `{"k":1}`)
+		p.Send(`{"type":"reset","d":[]}`)
+		time.Sleep(time.Second) // a snapshot waits for the log
+		s.WantState("t", "[]")
+	})
+}
