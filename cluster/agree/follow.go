@@ -54,9 +54,7 @@ func (r *Relay) follow(t *topic) {
 		return
 	}
 	to, direct := r.parent(t)
-	if to == "" { // no relay may own the topic
-		u.retry = r.now.Add(r.cfg.Pause)
-		r.at(t, u.retry)
+	if to == "" { // no relay may own the topic, until the view changes
 		return
 	}
 	if to == r.cfg.Name {

@@ -110,7 +110,7 @@ func (r *Relay) answerResume(t *topic, s *resume) (Route, bool) {
 		return afterLoss(route, s.id), late || r.cfg.Alone // else another relay may soon bring what is missing
 	case route.Found == Known && (t.opened || late): // if another log replaces this one, Replace takes the subscriber along
 		return route, true
-	case late && route.Found == Evicted:
+	case route.Found == Evicted && (late || t.opened && t.staged == nil && r.first(t) == ""):
 		return route, true
 	case late:
 		return Route{Found: Unknown}, true

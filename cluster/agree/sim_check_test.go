@@ -166,7 +166,7 @@ func (c *checker) repeated(n *node, m Envelope) {
 	case Entries, Append, Ack, Publish, Published: // one for each event
 		most = 1000
 	}
-	if tenth := c.w.now / (100 * time.Millisecond); tenth != c.interval {
+	if tenth := c.w.now / (100 * time.Millisecond); tenth != c.interval || c.sentCounts == nil {
 		c.interval, c.sentCounts = tenth, map[sending]int{}
 	}
 	what := sending{reflect.TypeOf(m.Message), m.Message.About(), n.name, m.To}
