@@ -3,6 +3,7 @@
 package relay
 
 import (
+	"runtime"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -15,7 +16,7 @@ func connectionsFromDescriptors() int {
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &lim); err != nil {
 		return fallbackConnections
 	}
-	const reserve = 256
+	reserve := max(256, 192+4*runtime.GOMAXPROCS(0)) // an event loop takes up to four
 	const most = 1 << 24 // "unlimited" is not a number of connections
 	n := int(min(uint64(lim.Cur), most))
 	return max(n-reserve, n/2, 1)

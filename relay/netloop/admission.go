@@ -99,7 +99,7 @@ func (a *admission) admitHandshake(c *conn, done <-chan struct{}, begin func()) 
 			return mustWait
 		}
 		old := a.pending.Front().Value.(*conn)
-		age := time.Since(old.accepted)
+		age := a.age(old)
 		if age >= a.patience {
 			a.evict(old)
 			a.mu.Unlock()
@@ -207,7 +207,7 @@ func (a *admission) evictOld(client *clients.Holder) {
 			continue
 		}
 		served = true
-		if time.Since(old.accepted) > 3*a.patience {
+		if a.age(old) > 3*a.patience {
 			a.evict(old)
 			a.beginWaiter(client)
 		}
@@ -218,7 +218,7 @@ func (a *admission) evictOld(client *clients.Holder) {
 	if served {
 		return
 	}
-	if old := a.pending.Front().Value.(*conn); time.Since(old.accepted) >= a.patience {
+	if old := a.pending.Front().Value.(*conn); a.age(old) >= a.patience {
 		a.evict(old)
 		a.beginWaiter(client)
 	}

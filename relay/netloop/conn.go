@@ -28,11 +28,14 @@ type conn struct {
 	net    net.Conn    // nil after handOver
 	prefix []byte      // read already, to be returned by the next Read
 	idle   atomic.Bool // net/http is about to set the deadline for the next request
+	paced  bool        // the TLS handshake has passed its pacer
 
 	// Guarded by admission.mu.
 	holder    *clients.Holder // of its place among the connections
 	handshake *clients.Holder // of its place among the handshakes
 	pending   *list.Element   // in admission.pending
+	heldBack  time.Duration   // by the pacer
+	inPacer   bool
 	left      bool
 
 	// Owned by the loop, from handOver on.
@@ -98,7 +101,12 @@ func (c *conn) Read(p []byte) (int, error) {
 		return n, nil
 	}
 	if c.net != nil {
-		return c.net.Read(p)
+		n, err := c.net.Read(p)
+		if n > 0 && c.secure != nil && !c.paced {
+			c.paced = true
+			c.paceHandshake()
+		}
+		return n, err
 	}
 	if c.socket == nil {
 		return 0, net.ErrClosed

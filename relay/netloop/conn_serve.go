@@ -30,14 +30,19 @@ func (c *conn) serve(more bool) {
 	case c.phase == closed:
 	case c.http2 == nil && c.only == nil || c.http2 != nil && c.http2.Done():
 		c.finish(nil)
-	case len(c.unsent) > 0: // flush comes back
+	case len(c.unsent) > 0: // flush or the batch comes back
 	default:
-		if c.groups.First() != nil {
-			l.queueServe(c)
-		}
-		if c.waiting != nil {
-			l.queueServeMore(c)
-		}
+		c.queueRemaining()
+	}
+}
+
+// queueRemaining schedules what did not fit into the last write.
+func (c *conn) queueRemaining() {
+	if c.groups.First() != nil {
+		c.loop.queueServe(c)
+	}
+	if c.waiting != nil {
+		c.loop.queueServeMore(c)
 	}
 }
 

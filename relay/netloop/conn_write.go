@@ -45,6 +45,9 @@ func (c *conn) put(p []byte) error {
 		c.unsent = append(c.unsent, p...)
 		return nil
 	}
+	if c.loop.batch.add(c, p) {
+		return nil
+	}
 	n, err := c.socket.write(p)
 	l := c.loop
 	l.count.Writes++

@@ -37,6 +37,7 @@ type loop struct {
 
 	connections atomic.Int64 // for Engine.pick
 	published   published
+	pacer       pacer
 
 	// Owned by the loop.
 	now      time.Time
@@ -53,6 +54,7 @@ type loop struct {
 	out      []byte         // to be sent on one connection
 	wire     []byte         // the same, encrypted
 	peers    [16]peerInfo   // of connections with recent requests
+	batch    writeBatch
 	count    LoopStats
 	begun    int           // requests, in this turn
 	yielded  time.Duration // when it last let others run, on the loop's clock
@@ -106,6 +108,8 @@ func (l *loop) shut() {
 		}
 	}
 	l.poll.close()
+	l.batch.ring.close()
+	l.pacer.close()
 }
 
 // push asks the loop to run t. Any goroutine may call it.
@@ -165,11 +169,7 @@ func (l *loop) turn() {
 		c.read()
 	}
 	l.fanouts.Turn(l.elapsed, fanout.TurnMarks)
-	for n := l.toServe.Len(); n > 0; n-- {
-		c := l.toServe.Pop()
-		c.queued &^= toServe
-		c.serve(false)
-	}
+	l.serveQueued()
 	for n := min(turnBatches, l.toMore.Len()); n > 0; n-- {
 		c := l.toMore.Pop()
 		c.queued &^= toServeMore
