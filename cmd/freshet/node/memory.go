@@ -19,7 +19,7 @@ const collectAt = 50
 // tuneMemory sets the limits of Go's garbage collector. GOGC and GOMEMLIMIT in the environment win.
 func tuneMemory(environ []string) {
 	if percent, _ := config.Lookup(environ, "GOGC"); percent == "" {
-		debug.SetGCPercent(collectAt)
+		startGCTuning()
 	}
 	if limit, _ := config.Lookup(environ, "GOMEMLIMIT"); limit == "" {
 		keepWithinMemory(os.DirFS("/"))
