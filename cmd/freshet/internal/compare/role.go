@@ -77,6 +77,7 @@ func serveJob[Job, Result any](ctx context.Context, do func(context.Context, Job
 type crowdJob struct {
 	Address, Path string
 	Viewers       int
+	InFlight      int // unbounded, handshakes would time out in the client's own run queue
 }
 
 type crowdResult struct {
@@ -86,19 +87,17 @@ type crowdResult struct {
 
 // arrive connects viewers until each has the topic's state. Like EventSource, they retry.
 func arrive(ctx context.Context, job crowdJob) (crowdResult, error) {
-	const (
-		inFlight = 1000 // with more, handshakes would time out in this process's own run queue
-		attempts = 5
-	)
+	const attempts = 20
 	a := &audience{address: job.Address, fromState: true}
 	var retries atomic.Int64
 	began := time.Now()
-	err := parallel(job.Viewers, inFlight, func(int) (err error) {
+	err := parallel(job.Viewers, job.InFlight, func(int) (err error) {
 		for range attempts {
 			if _, err = a.connect(ctx, job.Path); err == nil {
 				break
 			}
 			retries.Add(1)
+			time.Sleep(time.Second)
 		}
 		return err
 	})

@@ -119,7 +119,10 @@ func kickoff(t *trial) {
 		arriving, done := context.WithCancel(t.ctx)
 		deliveries := make(chan []delivery)
 		go func() { deliveries <- t.deliver(arriving, p, perSecond, math.MaxInt, watchers) }()
-		job := crowdJob{Address: t.server.public, Path: fmt.Sprintf(t.server.statePath, "match"), Viewers: crowd}
+		job := crowdJob{
+			Address: t.server.public, Path: fmt.Sprintf(t.server.statePath, "match"),
+			Viewers: crowd, InFlight: t.scaled(1000),
+		}
 		t.check(callRole(t.ctx, crowdRole, job, &arrived))
 		done()
 		busy = p99(<-deliveries)
