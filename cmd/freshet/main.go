@@ -42,7 +42,7 @@
 // # Memory
 //
 // A relay collects garbage twice as often as Go programs usually do, but only after about
-// 16 MiB of allocation, unless GOGC is set. In a container or service with a memory limit it
+// 8 MiB of allocation, unless GOGC is set. In a container or service with a memory limit it
 // tries to stay below nine tenths of that, unless GOMEMLIMIT is set.
 //
 // # Exit status
