@@ -70,7 +70,7 @@ export interface Following {
 }
 
 export interface State<Data = any> extends ReadonlyMap<string, Event<Data>> {
-  /** The relay has lost keys of this topic, so an absent key may have a value. */
+  /** The last snapshot may have lacked keys, or had values from before a gap. */
   readonly partial: boolean;
   /** Values may be out of date: there is no stream, or the topic's source is down. */
   readonly stale: boolean;

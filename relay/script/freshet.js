@@ -312,13 +312,26 @@ class Following {
     this.#start(); // among the tabs with this token
   }
 
+  // The cookies may have changed since the leader connected.
+  async #isDenied(lock) {
+    if (this.#token || !(await navigator.locks.query()).held.some(({ name }) => name === lock)) return false;
+    const credentials = this.#options.withCredentials ? "include" : "same-origin";
+    const { status } = await fetch(this.#url(), { method: "HEAD", credentials, signal: AbortSignal.timeout(3 * PATIENCE) });
+    return status === 401 || status === 403;
+  }
+
   async #share() {
     const sharing = (this.#sharing = new AbortController());
     const { signal } = sharing;
     const { login, withCredentials, from, after } = this.#options;
     const identity = new TextEncoder().encode([this.#url(), !login, !withCredentials, this.#token]);
     const name = `freshet ${new Uint32Array(await crypto.subtle.digest("SHA-256", identity))}`;
+    const denied = await this.#isDenied(name).catch(() => false);
     if (signal.aborted) return;
+    if (denied) {
+      sharing.abort();
+      return this.#read();
+    }
     const channel = new BroadcastChannel(name);
     const left = new Promise((done) => (signal.onabort = done));
     const placeOf = (id) => (this.#topics[1] ? id?.replace(/^\d+\./, "") : id);

@@ -64,19 +64,24 @@ func TestScriptTabsConverge(t *testing.T) {
 	s.awaitStreams(2)
 }
 
-// Each tab is authorized by its own token, and a refusal reaches only that tab.
+// Each tab is authorized by its own token or the current cookie, and a refusal reaches only that tab.
 func TestScriptTabsHaveTheirOwnLogins(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, startRelay(t, "-dev", "-plain", "127.0.0.1:0", "-set", "access.secret="+storySecret).URL("plain"))
+	s := newSite(t, startRelay(t, "-dev", "-plain", "127.0.0.1:0", "-set", "access.secret="+storySecret, "-set", "access.cookie=login").URL("plain"))
 	var tabs []*siteTab
-	for _, readable := range []string{"a", "other", "a"} {
+	for i, readable := range []string{"a", "other", "a", "a", "other"} {
 		token, err := origin.Token{Read: []string{readable}, Expires: time.Now().Add(time.Hour)}.Sign(storySecret)
 		if err != nil {
 			t.Fatal(err)
 		}
 		tab := s.open("unused")
-		tab.run(fmt.Sprintf(`import("/freshet.js").then(m => m.follow("a", { login: () => %q })
-			.on("status", s => window.result = s).on("message", e => seen.push("a message " + e.text)))`, token))
+		options := fmt.Sprintf("{ login: () => %q }", token)
+		if i >= 3 {
+			options = "{}"
+			tab.run(fmt.Sprintf(`document.cookie = "login=%s"`, token))
+		}
+		tab.run(fmt.Sprintf(`import("/freshet.js").then(m => m.follow("a", %s)
+			.on("status", s => window.result = s).on("message", e => seen.push("a message " + e.text)))`, options))
 		tab.await("the relay has decided", fmt.Sprintf(`window.result == (%t ? "live" : "refused")`, readable == "a"))
 		tabs = append(tabs, tab)
 	}
@@ -85,6 +90,7 @@ func TestScriptTabsHaveTheirOwnLogins(t *testing.T) {
 	tabs[0].close()
 	tabs[2].wants(append(all, s.publish("a", 2, 2)...)...)
 	tabs[1].wants([]string{}...)
+	tabs[4].wants([]string{}...)
 }
 
 func TestScriptKeys(t *testing.T) {
