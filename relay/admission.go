@@ -22,6 +22,7 @@ type admission struct {
 
 	someLeft    push.Signal  // woken after a subscriber left
 	batchMemory atomic.Int64 // bytes that batches in progress have reserved
+	batchShares batchShares  // the same by client
 }
 
 func newAdmission(c *Config, connections *clients.Quota) *admission {

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -167,7 +168,7 @@ func (r *Relay) publishEvent(ctx context.Context, topic, key string, e sse.Event
 	if err := validate(e); err != nil {
 		return Receipt{}, err
 	}
-	_, entry, err := r.encode(nil, e)
+	_, entry, err := r.encode(nil, e, topic)
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -216,8 +217,8 @@ func validate(e sse.Event) error {
 	return nil
 }
 
-// encode returns the event as an entry of a log. Its body is appended to buf.
-func (r *Relay) encode(buf []byte, e sse.Event) ([]byte, ringbuf.Entry, error) {
+// encode returns the event as an entry that fits each of the topics. Its body is appended to buf.
+func (r *Relay) encode(buf []byte, e sse.Event, topics ...string) ([]byte, ringbuf.Entry, error) {
 	if len(e.ID)+len(e.Type)+len(e.Key)+len(e.Data) > r.config.Limits.EventBytes {
 		return buf, ringbuf.Entry{}, r.eventTooLarge()
 	}
@@ -228,7 +229,14 @@ func (r *Relay) encode(buf []byte, e sse.Event) ([]byte, ringbuf.Entry, error) {
 	body := grown[len(buf):len(grown):len(grown)]
 	// An event of many short lines is much longer on the wire.
 	const idLine = sse.MaxID + 8
-	if most := r.config.Topics.Bytes; len(body)+idLine > most {
+	for _, name := range topics {
+		most := r.config.Topics.Bytes
+		if rules := r.topics.Rules(); rules != nil {
+			most = cmp.Or(rules.For(name).Bytes, most)
+		}
+		if len(body)+idLine <= most {
+			continue
+		}
 		p := overLimit(http.StatusRequestEntityTooLarge, "topics.bytes", int64(most), "the event takes %d bytes on the wire, and a topic holds %d", len(body), most)
 		p.Field = "data"
 		return buf, ringbuf.Entry{}, p

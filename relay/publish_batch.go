@@ -84,11 +84,17 @@ func (r *Relay) openBatch(ctx context.Context, who publisher) (*pendingBatch, *P
 
 func (b *pendingBatch) close() {
 	b.relay.admission.batchMemory.Add(-b.reserved)
+	b.relay.admission.batchShares.add(b.who.client, -b.reserved)
 	b.relay.admission.published()
 }
 
-// reserve counts bytes against maxBatchMemory until close.
+// reserve counts bytes against maxBatchShare and maxBatchMemory until close.
 func (b *pendingBatch) reserve(bytes int) *Problem {
+	if !b.relay.admission.batchShares.add(b.who.client, int64(bytes)) {
+		b.relay.metrics.batches.WithLabelValues(string(limitBatchMemory)).Inc()
+		return overLimit(http.StatusServiceUnavailable, string(limitBatchMemory), maxBatchShare,
+			"this client's batches in progress take more than %d bytes; retry", maxBatchShare)
+	}
 	b.reserved += int64(bytes)
 	if b.relay.admission.batchMemory.Add(int64(bytes)) <= maxBatchMemory {
 		return nil
@@ -181,7 +187,7 @@ func (b *pendingBatch) encode(it *batch.Item) (entry ringbuf.Entry, err error) {
 		if need := len(it.Event.Data) + len(it.Event.Key) + fieldNames; cap(b.bodies)-len(b.bodies) < need {
 			b.bodies = make([]byte, 0, max(need, min(2*cap(b.bodies), largest)))
 		}
-		b.bodies, entry, err = b.relay.encode(b.bodies, it.Event)
+		b.bodies, entry, err = b.relay.encode(b.bodies, it.Event, it.Topics...)
 	}
 	entry.Last = it.End
 	return entry, err

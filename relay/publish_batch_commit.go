@@ -19,7 +19,7 @@ type batchLogs interface {
 // A batchReceipt is the response to a batch that was committed.
 type batchReceipt struct {
 	Count     int           `json:"count"`
-	Results   []batchResult `json:"results"`
+	Results   []batchResult `json:"results,omitzero"`
 	Duplicate bool          `json:"duplicate,omitempty"`
 }
 

@@ -35,7 +35,7 @@ func (in *Intake) Append(ctx context.Context, topic string, events []sse.Event) 
 	entries := make([]ringbuf.Entry, 0, len(events))
 	var refused error
 	for _, e := range events {
-		entry, err := in.entry(e)
+		entry, err := in.entry(topic, e)
 		if err != nil {
 			refused = err
 			break
@@ -50,11 +50,11 @@ func (in *Intake) Append(ctx context.Context, topic string, events []sse.Event) 
 	return len(entries), id, refused
 }
 
-func (in *Intake) entry(e sse.Event) (entry ringbuf.Entry, err error) {
+func (in *Intake) entry(topic string, e sse.Event) (entry ringbuf.Entry, err error) {
 	if e.Control() {
 		return entry, badField("event", "events of type %s are not passed on", clip(e.Type))
 	}
-	_, entry, err = in.relay.encode(nil, e)
+	_, entry, err = in.relay.encode(nil, e, topic)
 	if p, ok := errors.AsType[*Problem](err); ok && p.Limit != "" { // a log has only the text
 		err = fmt.Errorf("%w (%s)", err, p.Limit)
 	}

@@ -211,7 +211,7 @@ func (p *publication) gather() error {
 			return err
 		}
 		// If bytes moves to a larger array, earlier entries keep the old one.
-		bytes, entry, err := p.relay.encode(p.bytes, e)
+		bytes, entry, err := p.relay.encode(p.bytes, e, p.topic)
 		if err != nil {
 			return err
 		}

@@ -378,7 +378,7 @@ func FuzzPublishStream(f *testing.F) {
 			if validate(e) != nil || e.Topic != "" && e.Topic != "t" || new(formatCheck).chunk(body) != nil {
 				break
 			}
-			if _, _, err := r.encode(nil, e); err != nil {
+			if _, _, err := r.encode(nil, e, "a"); err != nil {
 				break
 			}
 			want = append(want, e.Clone())

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"cmp"
+	"encoding/json"
 	"net/http"
 	"strings"
 
@@ -162,7 +163,20 @@ func (c *socketClient) MayPublish() bool {
 func (c *socketClient) Publish(item []byte) (any, error) {
 	receipt, problem := c.relay.publishItem(c.relay.untilStop, c.who, item)
 	if problem != nil {
+		if problem.partial != nil && !fitsReply(problem.partial) {
+			problem.partial = nil
+		}
 		return nil, socketProblem{problem}
 	}
+	if !fitsReply(receipt.Results) {
+		receipt.Results = nil
+	}
 	return receipt, nil
+}
+
+// fitsReply reports whether a reply may list these outcomes. It stays in memory until the client
+// reads it, after the batch has released its reservation.
+func fitsReply(outcomes any) bool {
+	text, _ := json.Marshal(outcomes) // strings and numbers
+	return len(text) <= socketMessageBytes
 }

@@ -35,6 +35,9 @@ func (s *Set) Retain(rules *ringbuf.Rules, memory int) {
 	})
 }
 
+// Rules returns the rules in effect, or nil if Retain was not called.
+func (s *Set) Rules() *ringbuf.Rules { return s.rules.Load() }
+
 // logsEvict reports whether Retain was called.
 func (s *Set) logsEvict() bool { return s.rules.Load() != nil }
 
