@@ -88,7 +88,7 @@ func lastEventID(h http.Header, rawQuery string) string {
 			id, _ = url.QueryUnescape(value) // requestQuery reports an error
 		}
 	}
-	return cmp.Or(h.Get("Last-Event-ID"), id)
+	return cmp.Or(h.Get("Last-Event-Id"), id) // the canonical form, or Get would allocate
 }
 
 // parseKeys returns the filter in a parameter; nil = the query does not have it.
