@@ -29,14 +29,15 @@ func Fail(values map[string]string) (func(message []byte) error, error) {
 		if err != nil {
 			return nil
 		}
+		var s scope
 		for _, r := range rules {
 			check := func(v gjson.Result) {
 				if failure == nil && (r.value == "*" && !isEmpty(v) || v.Type != gjson.JSON && scalar(v) == r.value) {
 					failure = fmt.Errorf("%s is %s", r.path.text, v.Raw)
 				}
 			}
-			if !walk(message, r.path.steps, false, check) && strings.ContainsAny(r.path.text, "0123456789") {
-				walk(r.path.in(message), nil, false, check) // the path may have an index
+			if !s.walk(message, r.path.steps, false, check) && strings.ContainsAny(r.path.text, "0123456789") {
+				s.walk(r.path.in(message), nil, false, check) // the path may have an index
 			}
 		}
 		return failure

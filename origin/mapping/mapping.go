@@ -48,7 +48,7 @@ type Mapping struct {
 func New(c Config) (m *Mapping, err error) {
 	m = new(Mapping)
 	if each := strings.TrimPrefix(c.Each, "$."); each != "" && each != "$" {
-		if m.each, err = parsePath(each); err != nil {
+		if m.each, err = parseEach(each); err != nil {
 			return nil, fmt.Errorf("each: %w", err)
 		}
 	}
@@ -71,8 +71,11 @@ func New(c Config) (m *Mapping, err error) {
 		}
 		m.topics = append(m.topics, topic)
 	}
-	m.positional = slices.ContainsFunc(slices.Concat(slices.Concat(m.topics...), m.key, m.kind),
-		func(p part) bool { return !p.inMessage && p.path.indexed })
+	parts := slices.Concat(slices.Concat(m.topics...), m.key, m.kind)
+	if slices.ContainsFunc(parts, func(p part) bool { return p.member }) && !slices.Contains(m.each.steps, anyMember) {
+		return nil, errors.New("each: needs a * step, since topic, event_key or event has {*}")
+	}
+	m.positional = slices.ContainsFunc(parts, func(p part) bool { return !p.inMessage && p.path.indexed })
 	return m, nil
 }
 
@@ -102,9 +105,9 @@ func (m *Mapping) Map(dst []sse.Event, message sse.Event, drop func(error)) ([]s
 	}
 	events, items := dst, 0
 	s := scope{message: whole}
-	found := elements(whole, m.positional && m.each.text == "", func(root gjson.Result) bool {
+	walkRoot := func(root gjson.Result) bool {
 		s.enter(root)
-		return walk(root, m.each.steps, m.positional, func(item gjson.Result) {
+		return s.walk(root, m.each.steps, m.positional, func(item gjson.Result) {
 			if items++; max(items, len(events)-len(dst)) > MaxItems {
 				return
 			}
@@ -115,7 +118,13 @@ func (m *Mapping) Map(dst []sse.Event, message sse.Event, drop func(error)) ([]s
 				events = more
 			}
 		})
-	})
+	}
+	var found bool
+	if beginsWithIndex(m.each.steps) {
+		found = walkRoot(whole)
+	} else {
+		found = elements(whole, m.positional && m.each.text == "", walkRoot)
+	}
 	switch {
 	case max(items, len(events)-len(dst)) > MaxItems:
 		return dst, errTooMany

@@ -59,20 +59,6 @@ func elements(v gjson.Result, rows bool, visit func(gjson.Result) bool) (found b
 	return found
 }
 
-// walk calls visit with every value at the end of the steps. It reports whether they lead anywhere:
-// to a value that is not null, or into an empty array.
-func walk(v gjson.Result, steps []string, rows bool, visit func(gjson.Result)) bool {
-	return elements(v, rows && len(steps) == 0, func(v gjson.Result) bool {
-		if len(steps) > 0 {
-			return v.IsObject() && walk(v.Get(steps[0]), steps[1:], rows, visit)
-		}
-		if v.Type != gjson.Null {
-			visit(v)
-		}
-		return v.Type != gjson.Null
-	})
-}
-
 // in returns the value at the path, without walking arrays.
 func (p path) in(v gjson.Result) gjson.Result {
 	if v.Type != gjson.JSON { // gjson would look for JSON inside a string

@@ -20,6 +20,7 @@ type part struct {
 	literal   string
 	path      path
 	inMessage bool
+	member    bool // {*}
 }
 
 func parsePattern(text string) (p pattern, err error) {
@@ -32,7 +33,9 @@ func parsePattern(text string) (p pattern, err error) {
 		if literal != "" {
 			p = append(p, part{literal: literal})
 		}
-		if opened {
+		if strings.TrimSpace(inner) == anyMember {
+			p = append(p, part{path: path{text: anyMember}, member: true})
+		} else if opened {
 			var field part
 			inner, field.inMessage = strings.CutPrefix(strings.TrimSpace(inner), "$.")
 			if field.path, err = parsePath(inner); err != nil {
@@ -57,6 +60,7 @@ func (p pattern) example() (text string) {
 // that contains the item, unless the path begins with an index.
 type scope struct {
 	message, root, item gjson.Result
+	member              string           // the name that the last "*" of each has matched
 	cache               map[*part]string // values of "$", which would cost a scan of the message per item
 }
 
@@ -73,7 +77,9 @@ func (s *scope) lookUp(p *part) (string, error) {
 		}
 	}
 	value, cached := s.cache[p]
-	if !cached {
+	if p.member {
+		value = s.member
+	} else if !cached {
 		if value = scalar(p.path.in(within)); p.inMessage {
 			if s.cache == nil {
 				s.cache = map[*part]string{}
@@ -113,11 +119,11 @@ func (p pattern) expand(s *scope, escape func(string) string) (string, error) {
 }
 
 // matches reports whether the pattern gives text for the item. The message is not known any more, so
-// everything from the first "$" to the last one matches any text.
+// everything from the first "$" or "*" to the last one matches any text.
 func (p pattern) matches(text string, item gjson.Result, escape func(string) string) bool {
 	first, last := len(p), len(p)
 	for i := range p {
-		if p[i].inMessage {
+		if p[i].inMessage || p[i].member {
 			first, last = min(first, i), i+1
 		}
 	}
