@@ -68,9 +68,11 @@ func (p *pull) flush(ctx context.Context) (err error) {
 		}
 	}
 	if err != nil {
+		p.health.stalled(commitFailed)
 		p.partial = p.lastID
 		return err
 	}
+	p.health.report(nil)
 	p.served = true
 	p.advance(place)
 	return nil
@@ -121,7 +123,7 @@ func (p *pull) settle(ctx context.Context, g group, w written) error {
 		}
 		refused, rest := &left[0], left[1:]
 		p.drop(droppedRefused, w.err)
-		p.log.Warn("event refused", "id", refused.ID, "error", w.err)
+		p.log.Warn("event refused", "id", refused.ID, "error", p.source.describe(w.err))
 		if w.count > 0 && p.source.Mapper == nil {
 			last = cmp.Or(g.events[w.count-1].ID, last)
 		}

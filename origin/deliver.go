@@ -105,7 +105,6 @@ func (p *pull) deliver(ctx context.Context, e *sse.Event) error {
 			return err
 		}
 	}
-	p.health.report(nil)
 	p.add(topic, *e)
 	return nil
 }
@@ -122,7 +121,7 @@ func (p *pull) address(e *sse.Event) string {
 	topic, err := sse.ParseTopic(e.Topic)
 	if err != nil && !p.misnamed { // log it once for each connection
 		p.misnamed = true
-		p.log.Warn("event skipped: invalid topic", "topic", e.Topic, "error", err)
+		p.log.Warn("event skipped: invalid topic", "topic", p.source.redact(e.Topic), "error", p.source.describe(err))
 	}
 	return topic
 }

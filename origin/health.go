@@ -11,6 +11,15 @@ import (
 // accept a connection and only then refuse the login.
 const settleTime = 2 * time.Second
 
+// A stall is a failure that a new connection alone does not disprove.
+type stall int
+
+const (
+	noStall      stall = iota
+	originSilent       // a connection reached the idle timeout
+	commitFailed
+)
+
 // health follows whether a pull works, for Source.Health.
 type health struct {
 	// Static after construction.
@@ -21,7 +30,9 @@ type health struct {
 	// Guarded by mu.
 	mu         sync.Mutex
 	up         bool
-	suspected  bool // the provider has reported an error, and no event has followed
+	suspected  bool      // the provider has reported an error, and no event has followed
+	stall      stall     // since the pull last worked
+	opened     time.Time // of the connection
 	timer      *time.Timer
 	disconnect context.CancelCauseFunc
 }
@@ -30,11 +41,31 @@ type health struct {
 func (h *health) connected(disconnect context.CancelCauseFunc) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.disconnect = disconnect
-	h.after(settleTime, func() { h.set(nil) })
+	h.disconnect, h.opened = disconnect, time.Now()
+	wait := settleTime
+	if h.stall != noStall {
+		wait += h.source.IdleTimeout
+	}
+	h.after(wait, func() { h.set(nil) })
 }
 
-// report says that events flow (nil), or why the connection has ended.
+// stalled makes later connections prove that they work.
+func (h *health) stalled(why stall) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.stall = why
+}
+
+// heard is called when the origin has sent anything. A heartbeat ends a silence; a greeting does not.
+func (h *health) heard() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stall == originSilent && !h.suspected && time.Since(h.opened) >= settleTime {
+		h.set(nil)
+	}
+}
+
+// report says that events were committed (nil), or why the connection has ended.
 func (h *health) report(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -64,6 +95,9 @@ func (h *health) set(err error) {
 	if (err != nil || !h.up) && h.source.Health != nil {
 		h.source.Health(h.topic, err)
 	}
+	if err == nil {
+		h.stall = noStall
+	}
 	h.up, h.suspected, h.timer = err == nil, false, nil
 }
 
@@ -87,9 +121,11 @@ func (s *Source) mayWarn() bool {
 }
 
 // describe returns an error's text for the log.
-func (s *Source) describe(err error) string {
+func (s *Source) describe(err error) string { return s.redact(reason(err).Error()) }
+
+// redact makes a provider's text fit for the log.
+func (s *Source) redact(text string) string {
 	const maxBytes = 500
-	text := reason(err).Error()
 	if s.Redact != nil {
 		text = s.Redact(text) // before the cut, which could leave half a secret
 	}

@@ -64,6 +64,9 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 		if s.can.Poll > 0 {
 			return err
 		}
+		if err := p.flush(ctx); err != nil { // earlier events must not end the suspicion
+			return err
+		}
 		p.health.suspect(err)
 		return nil
 	}
@@ -185,7 +188,7 @@ func (p *pull) drop(reason dropReason, why error) {
 	}
 	if reason == droppedUnmapped && !p.explained {
 		p.explained = true
-		p.log.Log(context.Background(), p.level, "item dropped; further ones are only counted", "error", why)
+		p.log.Log(context.Background(), p.level, "item dropped; further ones are only counted", "error", p.source.describe(why))
 	}
 }
 
@@ -198,7 +201,7 @@ func (p *pull) lose(ctx context.Context, topic string, why error) error {
 	if err := p.flush(ctx); err != nil { // the events before it
 		return err
 	}
-	p.log.Warn("event skipped", "error", why)
+	p.log.Warn("event skipped", "error", p.source.describe(why))
 	p.served = true
 	return p.gap(ctx, topic, hole{p.cursor, "", gapLarge})
 }

@@ -3,6 +3,7 @@ package origin
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"freshet/origin/sse"
 )
@@ -35,9 +36,13 @@ func (p *pull) read(ctx, connection context.Context, r Reader) error {
 		messages, err := r.Next(connection)
 		p.lag.got()
 		if err != nil {
+			if errors.Is(err, errIdle) || errors.Is(err, context.DeadlineExceeded) {
+				p.health.stalled(originSilent)
+			}
 			return cmp.Or(context.Cause(connection), err)
 		}
-		p.source.Metrics.bytes.Add(float64(received(r, messages)))
+		size := received(r, messages)
+		p.source.Metrics.bytes.Add(float64(size))
 		for i := range messages {
 			m := &messages[i]
 			if err := p.receive(ctx, m); err != nil {
@@ -56,6 +61,9 @@ func (p *pull) read(ctx, connection context.Context, r Reader) error {
 		p.follow(r.Place()) // an id can come without a message
 		if err := p.flush(ctx); err != nil {
 			return err
+		}
+		if size > 0 {
+			p.health.heard()
 		}
 		if can.Poll > 0 {
 			p.health.report(nil)

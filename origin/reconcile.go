@@ -31,6 +31,9 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event) error {
 	for topic := range p.polls.previous {
 		items[topic] = nil
 	}
+	for _, topic := range p.constantTopics() {
+		items[topic] = nil
+	}
 	if time.Since(p.polls.searched) >= searchEvery {
 		for _, topic := range p.storedTopics(ctx, true) {
 			items[topic] = nil
@@ -170,12 +173,31 @@ func (p *pull) reconcileKeys(topic string, items []sse.Event, state State) {
 	if !removeFirst {
 		remove()
 	}
-	if restate {
+	if state.Partial && len(last) == 0 && !shared {
+		p.restateEmpty(topic, state)
+	} else if restate {
 		p.polls.restated[topic] = time.Now()
 		if !shared { // otherwise the lost keys may be another publisher's
 			p.batch.restate(topic, Restatement{Keys: len(last)})
 		}
 	}
+}
+
+// restateEmpty marks a state without keys as complete. The mark needs an event, so if no key has
+// just vanished, one from the log is removed again.
+func (p *pull) restateEmpty(topic string, state State) {
+	if !p.batch.has(topic) {
+		var newest sse.Event
+		for e := range state.Log {
+			if e.Key != "" {
+				newest = e
+			}
+		}
+		if newest.Key != "" && p.source.Mapper.Produces(topic, newest) {
+			p.add(topic, removal(newest))
+		}
+	}
+	p.batch.restate(topic, Restatement{Empty: true})
 }
 
 func sameValue(a, b sse.Event) bool {

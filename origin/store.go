@@ -36,6 +36,7 @@ type State struct {
 type Restatement struct {
 	Snapshot bool // the first event replaces all before it
 	Keys     int  // the last Keys events are all keys of the topic
+	Empty    bool // the topic has no keys after the last event
 }
 
 // constantTopics returns the topics that every message of the pull is about.
@@ -65,6 +66,7 @@ func (p *pull) states(ctx context.Context, topics []string) ([]State, error) {
 	})
 	for i, topic := range topics {
 		if errs[i] != nil {
+			p.health.stalled(commitFailed)
 			return nil, fmt.Errorf("read the state of %s: %w", topic, errs[i])
 		}
 		delete(p.unread, topic)

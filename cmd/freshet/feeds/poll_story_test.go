@@ -86,6 +86,24 @@ func TestPollRepairsAPartialState(t *testing.T) {
 	})
 }
 
+func TestEmptyPollClearsPartial(t *testing.T) {
+	play(t, "topics: {keys: 1}\n"+`feeds: [{url: "http://o/", poll: 5s, topic: t, event_key: "{k}"}]`, func(s *stage) {
+		s.Listen("t", "")
+		s.Poll(`[{"k":1},{"k":2}]`)
+		s.WantState("t", "partial", `{"k":2}`)
+		s.Poll(`[]`)
+		s.WantState("t")
+
+		// No key is left to vanish.
+		s.Post("t", "a&key=1", `{"k":1}`)
+		s.Post("t", "b&key=2", `{"k":2}`)
+		s.Post("t", "c&key=2&remove=true", `{"k":2}`)
+		s.WantState("t", "partial")
+		s.Poll(`[]`)
+		s.WantState("t")
+	})
+}
+
 func TestPolledTemplateWithoutKeys(t *testing.T) {
 	play(t, `feeds: [{template: "http://o/{name}", prefix: news/, poll: 5s, each: r}]`, func(s *stage) {
 		asked := s.Ask("news/a", "")
