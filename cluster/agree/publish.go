@@ -512,6 +512,7 @@ func (r *Relay) onPublished(t *topic, from string, m Published) {
 		n := len(parts[i])
 		if res.Outcome == Committed || res.Outcome == Duplicate {
 			b.last = res.Position
+			r.revealAcknowledged(t, from, res)
 			if n < len(s.entries) {
 				s.entries, s.committed = s.entries[n:], res.Fresh
 				s.loaded -= n

@@ -93,6 +93,14 @@ func (r *Relay) onAppend(t *topic, from string, m Append) {
 	}
 }
 
+// revealAcknowledged lets a publisher read its own write at the standby. The owner's answer proves
+// the commit, and comes before the Append that reports it.
+func (r *Relay) revealAcknowledged(t *topic, from string, res Result) {
+	if s := &t.standby; t.role == standby && s.synced && s.owner == from && res.Outcome == Committed && res.Position.Epoch == s.epoch {
+		r.reveal(t, res.Position.Seq)
+	}
+}
+
 // leaveStandby makes a standby a follower without a parent. It keeps its log, also what is not visible.
 func (r *Relay) leaveStandby(t *topic) {
 	t.role, t.standby, t.up = follower, standbyState{}, upstream{skipRegional: true}
