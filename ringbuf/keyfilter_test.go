@@ -131,6 +131,17 @@ func TestKeysModel(t *testing.T) {
 	})
 }
 
+// An evicted gap is no lost key, also at a replica that had no key yet.
+func TestReplicaTellsGapsFromKeys(t *testing.T) {
+	r := New(Limits{Events: 1, Keys: 2}, Position{Epoch: 1})
+	r.Append(Entry{Body: []byte("event: freshet.gap\ndata:\n")})
+	setKey(r, "a")
+	r = replica(r, r.Oldest())
+	if events, _, lost := r.Changes(new(Cursor), StateQuery{Bytes: 1, UpTo: r.Latest()}); lost || len(events) != 1 {
+		t.Errorf("%d events; lost = %v", len(events), lost)
+	}
+}
+
 func keyedRing(keys, events int) *Ring {
 	r := New(Limits{Events: events, Keys: keys}, Position{Epoch: 1})
 	for i := range keys {

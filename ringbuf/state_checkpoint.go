@@ -112,7 +112,7 @@ func (r *Ring) Restore(c Checkpoint) {
 	r.unindexed.Store(max(floor, s.control.evicted))
 	if len(s.byKey)+s.values.count > 0 || s.lostBefore.Load() > 0 {
 		r.hasKeys.Store(keeps)
-	} else if len(s.order) == 0 {
+	} else if len(s.order) == 0 && s.control.evicted <= floor { // one number says it all
 		s = nil
 	}
 	r.replaceState(s)

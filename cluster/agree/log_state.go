@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"freshet/origin/sse"
 	"freshet/ringbuf"
 )
 
@@ -38,7 +39,9 @@ func (l *Log) checkpoint(after, upTo uint64) (values []Entry, detail *StateDetai
 		if e.Seq > upTo {
 			break
 		}
-		c.Horizon.Unkeyed, c.Horizon.Control = e.Seq, e.Seq
+		if c.Horizon.Unkeyed = e.Seq; e.Kind == Gap || bytes.HasPrefix(e.Body, []byte("event: "+sse.ReservedPrefix)) {
+			c.Horizon.Control = e.Seq
+		}
 		key, _ := ringbuf.KeyOf(e.Body)
 		switch {
 		case ringbuf.IsSnapshot(e.Body):
