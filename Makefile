@@ -13,7 +13,7 @@ DIST      ?= $(BIN)/dist
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 # Concurrent packages whose tests are quick under the race detector.
-QUICK := ./ringbuf ./relay/access ./relay/audience ./relay/clients ./relay/push ./relay/topic ./relay/internal/... ./cluster/history ./cmd/freshet/feeds
+QUICK := ./ringbuf ./relay/access ./relay/audience ./relay/clients ./relay/push ./relay/topic ./relay/mirror ./relay/internal/... ./cluster/history ./cmd/freshet/feeds
 
 APIDIFF     := golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
@@ -30,6 +30,8 @@ SERVERS := nginx:nginx nginx:libnginx-mod-nchan haproxy:haproxy varnishd:varnish
 SUDO  := $(if $(filter 0,$(shell id -u)),,sudo)
 
 export PATH := $(BIN):$(PATH)
+# The seed of the property tests; 0 draws a new one for each run.
+export RAPID_SEED ?= 1
 
 .PHONY: help
 help: ## list the targets

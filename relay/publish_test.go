@@ -152,10 +152,11 @@ func TestAppend(t *testing.T) {
 		id    string
 	}{
 		{sse.Event{ID: "1", Data: []byte("a")}, "1"},
-		{sse.Event{ID: "1", Data: []byte("b")}, "-2"}, // comes again: a position
+		{sse.Event{ID: "ü", Type: "a\x00b", Data: []byte("b")}, "ü"},
 		{sse.Event{Data: []byte("c")}, "-3"},
 		{sse.Event{ID: " x", Data: []byte("d")}, "-4"},
-		{sse.Event{ID: "ü", Type: "a\x00b", Data: []byte("e")}, "ü"},
+		{sse.Event{ID: "1", Data: []byte("e")}, "-5"}, // comes again: a position
+		{sse.Event{ID: "2", Data: []byte("f")}, "-6"}, // and so do all later events
 	} {
 		_, id, err := feedInto(r).Append(t.Context(), "t", []sse.Event{c.event})
 		if err != nil || !strings.HasSuffix(id, c.id) {

@@ -269,11 +269,12 @@ func TestStoryBrowser(t *testing.T) {
 func carriedIDs(stream string) (ids []string) {
 	var d sse.Decoder
 	d.Feed([]byte(stream))
-	had := make(map[string]bool)
+	had, reused := make(map[string]bool), false
 	var e sse.Event
 	for d.Next(&e) {
 		id := e.ID
-		if !sse.UsableID(id) || had[id] {
+		reused = reused || sse.UsableID(id) && had[id] // from then on, events get positions
+		if !sse.UsableID(id) || reused {
 			id = ""
 		}
 		had[e.ID] = true
