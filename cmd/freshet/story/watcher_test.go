@@ -215,9 +215,10 @@ func (w *watcher) run(ctx context.Context) {
 	var lost time.Time // when the last stream ended; zero: there was none
 	before := ""
 	detail := ""
+	stay := w.hop
 	for ctx.Err() == nil {
 		relay := w.where()
-		err := w.stream(ctx, client, relay, &retry, func() {
+		err := w.stream(ctx, client, relay, stay, &retry, func() {
 			if !lost.IsZero() {
 				w.outages = append(w.outages, outage{before, relay, lost, time.Since(lost), retry, detail})
 			}
@@ -225,6 +226,10 @@ func (w *watcher) run(ctx context.Context) {
 		w.change(func() {
 			if w.live {
 				lost, before, detail = time.Now(), relay, ""
+				stay = max(stay*3/4, w.hop)
+			} else if err == errHopped {
+				// Back off, or on a busy machine no stream opens and the attempts starve the relays.
+				stay = min(2*stay, 16*w.hop)
 			}
 			w.live = false
 			if err != nil && ctx.Err() == nil {
@@ -262,12 +267,12 @@ func kindOf(err error) string {
 	return text
 }
 
-// stream makes one connection and reads it to its end.
-func (w *watcher) stream(ctx context.Context, client *http.Client, relay string, retry *time.Duration, opened func()) error {
+// stream makes one connection and reads it to its end, or for stay if that is not 0.
+func (w *watcher) stream(ctx context.Context, client *http.Client, relay string, stay time.Duration, retry *time.Duration, opened func()) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if w.hop > 0 {
-		leave := time.AfterFunc(w.hop, func() { cancel(errHopped) })
+	if stay > 0 {
+		leave := time.AfterFunc(stay, func() { cancel(errHopped) })
 		defer leave.Stop()
 	}
 	w.mu.Lock()
