@@ -177,10 +177,10 @@ func TestMutations(t *testing.T) {
 		mutation
 		from int
 	}{
-		{skipFence, 303}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 14}, {forgetAlias, 14}, {doubleCommit, 1},
-		{forgetEpoch, 119}, {forgetItem, 28}, {forgetLost, 4034},
-		{switchOwner, 4}, {noDetours, 17}, {publishEarly, 106}, {trustGossip, 418}, {forgetEnd, 4}, {skipBatch, 86},
-		{mergeAsNew, 14}, {forgetState, 1585},
+		{skipFence, 341}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 14}, {forgetAlias, 14}, {doubleCommit, 1},
+		{forgetEpoch, 120}, {forgetItem, 28}, {forgetLost, 4060},
+		{switchOwner, 4}, {noDetours, 45}, {publishEarly, 158}, {trustGossip, 586}, {forgetEnd, 4}, {skipBatch, 86},
+		{mergeAsNew, 36}, {forgetState, 1585},
 	} {
 		t.Run(string(m.mutation), func(t *testing.T) {
 			n := max(2000, *simSeeds)
