@@ -77,8 +77,9 @@ func (p *puppet) frames() (all []string) {
 		}
 	}
 	for p.wire.Len() > 0 {
-		f, err := ws.ReadFrame(&p.wire)
-		if err != nil || ws.CheckHeader(f.Header, ws.StateClientSide) != nil {
+		header, err := ws.ReadHeader(&p.wire)
+		f := ws.Frame{Header: header, Payload: p.wire.Next(int(header.Length))}
+		if err != nil || len(f.Payload) != int(header.Length) || ws.CheckHeader(f.Header, ws.StateClientSide) != nil {
 			p.t.Fatalf("invalid frame %+v: %v", f, err)
 		}
 		switch f.Header.OpCode {
