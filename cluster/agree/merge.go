@@ -143,7 +143,7 @@ func (r *Relay) merge(t *topic, m Offer) []Adoption {
 				news = l.alias(seq, p) || news
 			}
 			evicted := seq <= l.base && !l.has(e.Position) // auditResumes cannot see it
-			if news || evicted {
+			if news || evicted || values.mayBeUnfinished(&e) {
 				values.known(e, seq)
 			}
 			ambiguous = ambiguous || evicted && e.ID != "" && !l.onlyFeedsEvictedSince(values.tree.fork(e.Position))

@@ -150,6 +150,18 @@ func (m *valueMerge) known(e Entry, seq uint64) {
 	}
 }
 
+// mayBeUnfinished reports whether an earlier owner may have matched an offered event, and died before
+// it committed the restatement. Followers and disks get an alias without waiting for that commit.
+func (m *valueMerge) mayBeUnfinished(e *Entry) bool {
+	l := m.log
+	key, _ := ringbuf.KeyOf(e.Body)
+	if len(key) == 0 || l.has(e.Position) {
+		return false
+	}
+	last, ok := m.newest(string(key))
+	return ok && last.Epoch != l.spans.newest() && !l.rare.oddEntry(last.Seq).merged
+}
+
 // dropped takes an offered entry that counts only as a value, and is not appended.
 func (m *valueMerge) dropped(e *Entry) {
 	c, _ := m.enter(e)

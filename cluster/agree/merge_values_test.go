@@ -241,3 +241,23 @@ func TestOriginalsAreBounded(t *testing.T) {
 		t.Errorf("%d originals for a ring of 8 events and one key", n)
 	}
 }
+
+// Followers learn at once that both branches have an event, but get the restatement only when it is
+// committed. If the owner dies in between, the next one must restate the value.
+func TestMergeInterruptedByAFailover(t *testing.T) {
+	s := newScenario(t, "abc", smallRing)
+	for _, name := range s.names {
+		s.publish(name, ".")
+	}
+	s.split("ab", "c")
+	s.publish("a", "k=1 k=2#both")
+	s.publish("c", "k=2#both")
+	saw, l := s.log("c").position(s.log("c").visible), s.log("b")
+	l.apply([]Note{{Alias: Alias{saw, l.visible}}}) // all that b gets of a's merge
+	s.split("a", "b", "c")
+	s.split("a", "bc")
+	if s.log("b").has(saw) {
+		t.Fatal("the branch of c should have lost")
+	}
+	s.want("viewer of the lost branch", s.resume("b", saw.String()), "k=1 k=2")
+}
