@@ -80,8 +80,11 @@ func (l *Log) replayedAfterCrash(seq uint64, within time.Duration) (fork uint64,
 			continue
 		}
 		first, kept := l.entry(from.Seq)
+		if !kept || drawer(first.Epoch) == drawer(from.Epoch) { // the owner lived on, so nothing was lost
+			continue
+		}
 		e, _ := l.entry(seq)
-		if kept && e.Feed.Named && e.Commit-first.Commit < within.Milliseconds() &&
+		if e.Feed.Named && e.Commit-first.Commit < within.Milliseconds() &&
 			slices.ContainsFunc(l.after(from.Seq-1, seq), func(e Entry) bool { return e.Feed.Name == "" }) {
 			return from.Seq - 1, true
 		}

@@ -115,3 +115,15 @@ func TestResumeRecordForgetsNothingWithinItsBound(t *testing.T) {
 		t.Errorf("%d ranges: %v", len(x.ranges), x.ranges)
 	}
 }
+
+func TestRestartedStandbyCausesNoGap(t *testing.T) {
+	s := newScenario(t, "abc", smallRing)
+	s.pull("a", 1, "1#x")
+	s.start("b") // its disk ends where a begins an epoch with c
+	s.split("ac", "b")
+	s.publish("a", "published")
+	s.pull("a", 1, "2#y 3#z")
+	s.split("abc")
+	s.relays["b"].Open(s.now, s.topic, false)
+	s.want("at the restarted relay", s.resume("b", "y"), "3#z")
+}
