@@ -75,6 +75,13 @@ func (c *chaos) startValues() (check func()) {
 				open(topic, "newcomer at "+r.name, time.Hour, func() string { return r.url })
 			}
 		}
+		defer func() {
+			if c.t.Failed() {
+				for _, p := range pages {
+					c.t.Log(p.explain(published[p.topic]))
+				}
+			}
+		}()
 		exact := 0
 		for _, p := range pages {
 			var wrong []string
@@ -153,9 +160,13 @@ type valuePage struct {
 
 	mu      sync.Mutex // guards what follows
 	values  map[string]string
-	partial bool // its last state was
-	gap     bool // since that state
+	partial bool        // its last state was
+	gap     bool        // since that state
+	trace   []valueStep // since that state
 }
+
+// A valueStep is an event as a page got it.
+type valueStep struct{ key, text string }
 
 // run follows the topic as an EventSource does, and reconnects after each hop.
 func (p *valuePage) run(ctx context.Context, hop time.Duration, where func() string) {
@@ -173,18 +184,20 @@ func (p *valuePage) run(ctx context.Context, hop time.Duration, where func() str
 		}
 		var e sse.Event
 		for reader := sse.NewReader(res.Body); reader.Read(&e) == nil; lastID = e.ID {
-			p.take(&e)
+			p.take(&e, req.URL.Host)
 		}
 		res.Body.Close()
 	}
 }
 
-func (p *valuePage) take(e *sse.Event) {
+func (p *valuePage) take(e *sse.Event, relay string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch key, value, _ := strings.Cut(string(e.Data), "="); {
+	key, value, _ := strings.Cut(string(e.Data), "=")
+	switch {
 	case e.Type == sse.TypeState:
 		clear(p.values)
+		p.trace = nil
 		p.partial, p.gap = strings.Contains(string(e.Data), `"partial":true`), false
 	case e.Type == sse.TypeGap:
 		p.gap = true
@@ -194,6 +207,25 @@ func (p *valuePage) take(e *sse.Event) {
 	default:
 		p.values[key] = value
 	}
+	if strings.HasPrefix(e.Type, sse.ReservedPrefix) {
+		key = ""
+	}
+	p.trace = append(p.trace, valueStep{key, clock() + " " + relay + " " + lineOf(*e)})
+}
+
+// explain says how the page stands. If it is wrong, the control events and the events of the wrong
+// keys follow: a seed repeats only the faults, so a failure may not come again.
+func (p *valuePage) explain(published map[string]string) string {
+	wrong, _ := p.compare(published)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	lines := []string{fmt.Sprintf("%s %s: partial %v, gap %v, wrong %v", p.topic, p.name, p.partial, p.gap, wrong)}
+	for _, step := range p.trace {
+		if len(wrong) > 0 && (step.key == "" || p.values[step.key] != published[step.key]) {
+			lines = append(lines, step.text)
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // compare lists the keys that differ. told says that the page has read all, and was warned.
