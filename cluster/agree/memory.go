@@ -44,6 +44,7 @@ const (
 type memory struct {
 	limit     int // bytes; 0 = Retain was not called
 	usage     ringbuf.Usage
+	merging   int // the part of usage.Bytes in topics with a staged log
 	queue     evictionQueue
 	restoring bool // the history is being read
 }
@@ -57,6 +58,7 @@ type holding struct {
 	index   int32         // in the queue; -1 = there is nothing to evict
 	rank    rank
 	partial bool // as counted in Usage.Partial
+	merging bool // as counted in memory.merging
 	watch   watchState
 }
 
@@ -93,7 +95,7 @@ func (r *Relay) account(t *topic) {
 		r.evictExpired(t)
 	}
 	bytes += t.log.weight()
-	r.memory.count(h, bytes, ring != nil && ring.Partial())
+	r.memory.count(h, bytes, ring != nil && ring.Partial(), t.staged != nil)
 	if bytes == 0 || t.staged != nil { // a merge needs both logs as they are
 		r.memory.queue.remove(h)
 	} else {
@@ -104,19 +106,25 @@ func (r *Relay) account(t *topic) {
 // closeAccount takes a dropped topic out of the account.
 func (r *Relay) closeAccount(t *topic) {
 	if h := t.held; h != nil {
-		r.memory.count(h, 0, false)
+		r.memory.count(h, 0, false, false)
 		r.memory.queue.remove(h)
 	}
 }
 
-func (m *memory) count(h *holding, bytes int, partial bool) {
+func (m *memory) count(h *holding, bytes int, partial, merging bool) {
+	if h.merging {
+		m.merging -= h.bytes
+	}
+	if merging {
+		m.merging += bytes
+	}
 	m.usage.Bytes += bytes - h.bytes
 	if partial && !h.partial {
 		m.usage.Partial++
 	} else if h.partial && !partial {
 		m.usage.Partial--
 	}
-	h.bytes, h.partial = bytes, partial
+	h.bytes, h.partial, h.merging = bytes, partial, merging
 }
 
 // weight returns the memory that counts towards the limit. What eviction cannot free is left out,
@@ -155,7 +163,9 @@ func (t *topic) evictionRank() rank {
 // of the current call.
 func (r *Relay) evictNext(steps *int) bool {
 	m := &r.memory
-	used := m.usage.Bytes
+	// A topic that is being merged is held twice and cannot be evicted. Making up for it would cost
+	// other topics their state, including values that they have yet to merge.
+	used := m.usage.Bytes - m.merging
 	if m.restoring {
 		used /= 2 // the history says what was evicted, but only after the events that displaced it
 	}
