@@ -13,7 +13,7 @@ DIST      ?= $(BIN)/dist
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 # Concurrent packages whose tests are quick under the race detector.
-QUICK := ./ringbuf ./relay/access ./relay/audience ./relay/clients ./relay/push ./relay/topic ./relay/mirror ./relay/internal/... ./cluster/history ./cmd/freshet/feeds
+QUICK := ./relay/access ./relay/audience ./relay/clients ./relay/push ./relay/topic ./relay/mirror ./relay/internal/... ./cluster/history ./cmd/freshet/feeds
 
 APIDIFF     := golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
@@ -77,7 +77,8 @@ race: tools ## run every test under the race detector
 
 .PHONY: quickrace
 quickrace: tools ## run the quick concurrent packages under the race detector
-	go test -race -timeout $(TIMEOUT) $(QUICK)
+	RAPID_CHECKS=5 go test -race -timeout $(TIMEOUT) $(QUICK)
+	go test -race -run 'OneWriter|Watch|While|During|MadeOnce' ./ringbuf
 
 .PHONY: bench
 bench: build ## run the comparison with nchan, the load suites and the microbenchmarks (ARGS="..." passes flags to the suites)
