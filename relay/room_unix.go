@@ -17,7 +17,7 @@ func connectionsFromDescriptors() int {
 		return fallbackConnections
 	}
 	reserve := max(256, 192+4*runtime.GOMAXPROCS(0)) // an event loop takes up to four
-	const most = 1 << 24 // "unlimited" is not a number of connections
+	const most = 1 << 24                             // "unlimited" is not a number of connections
 	n := int(min(uint64(lim.Cur), most))
 	return max(n-reserve, n/2, 1)
 }
