@@ -64,6 +64,12 @@ func newChaosRelay(t testing.TB, name string, at [4]string, join []string, enter
 	return r
 }
 
+// keepHistory gives the relay a history directory, which outlives its last process.
+func (r *chaosRelay) keepHistory() {
+	r.args = append(r.args, "-set", "history.dir="+r.t.TempDir())
+	r.t.Cleanup(r.end) // cleanups run in reverse: a running relay would write into the directory during its removal
+}
+
 // start starts the process, and returns when it is ready.
 func (r *chaosRelay) start() (err error) {
 	launch := r.launch

@@ -28,8 +28,8 @@ func (c *chaos) useValues() {
 	c.topics, c.clients = []string{"match/1", namedTopic, "quotes/1"}, c.startValues
 	c.configure("{match: quotes/*, events: 32, ids: relay}", "{match: "+ballastTopic+", bytes: 64MiB, events: 100000}")
 	for _, r := range c.relays {
-		r.args = append(r.args, "-set", "limits.memory=1MiB", "-set", "history.dir="+c.t.TempDir())
-		c.t.Cleanup(r.end) // before its directory is removed
+		r.args = append(r.args, "-set", "limits.memory=1MiB")
+		r.keepHistory()
 	}
 }
 

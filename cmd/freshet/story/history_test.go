@@ -196,7 +196,8 @@ func TestHistoryPowerCut(t *testing.T) {
 	var views []adminView
 	for i := range count {
 		r := newChaosRelay(t, fmt.Sprint("r", i+1), [4]string(addresses[4*i:]), []string{addresses[2], addresses[6], addresses[10]})
-		r.args = append(r.args, "-set", "history.dir="+t.TempDir(), "-set", fmt.Sprint("cluster.expect=", count))
+		r.keepHistory()
+		r.args = append(r.args, "-set", fmt.Sprint("cluster.expect=", count))
 		relays, views = append(relays, r), append(views, r.adminView)
 	}
 	startAll(t, relays)

@@ -96,7 +96,8 @@ func TestReleaseRollingUpgrade(t *testing.T) {
 	var relays []*chaosRelay
 	for i := range 3 {
 		r := newChaosRelay(t, fmt.Sprint("r", i+1), [4]string(addresses[4*i:]), []string{addresses[2], addresses[6], addresses[10]})
-		r.args = append(r.args, "-set", "history.dir="+t.TempDir(), "-set", "cluster.expect=3")
+		r.keepHistory()
+		r.args = append(r.args, "-set", "cluster.expect=3")
 		useRelease(r)
 		relays = append(relays, r)
 	}
