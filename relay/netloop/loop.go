@@ -53,7 +53,8 @@ type loop struct {
 	in       [readSize]byte // last read
 	out      []byte         // to be sent on one connection
 	wire     []byte         // the same, encrypted
-	peers    [16]peerInfo   // of connections with recent requests
+	encoded  eventloop.Buffer
+	peers    [16]peerInfo // of connections with recent requests
 	batch    writeBatch
 	count    LoopStats
 	begun    int           // requests, in this turn

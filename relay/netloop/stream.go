@@ -67,6 +67,7 @@ func (s *stream) appendData(out, p []byte, end bool) []byte {
 func (c *conn) join(s *stream, body push.Body, head []byte, fanouts []push.Fanout) {
 	l := c.loop
 	body.Start(l.id)
+	l.encoded.Lend(body)
 	if s.flags&gone != 0 || c.phase >= closing {
 		cause := c.cause
 		if cause == nil {

@@ -88,6 +88,13 @@ func (r *reader) read(b *batch) readResult {
 	return result
 }
 
+// isIdle reports, at a fraction of its cost, that read would do nothing.
+func (r *reader) isIdle() bool {
+	s := r.sub
+	return s != nil && r.ring.Lag(s.cursor) == 0 && r.live && r.unread == notUnread && r.ending == notEnding &&
+		r.replica == nil && r.backlog == backlog{} && s.isCurrent(s.topic.log.Load().number) && !s.isDeparting()
+}
+
 // isStale reports whether the log has a newer revision. A ring that was replaced frees its events,
 // so what was just read from it may be incomplete.
 func (r *reader) isStale() bool { return r.sub.topic.log.Load().number != r.sub.revision }

@@ -7,6 +7,7 @@ import (
 
 	"freshet/origin/sse"
 	"freshet/relay/clients"
+	"freshet/relay/internal/eventloop"
 	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 	"freshet/ringbuf"
@@ -19,6 +20,7 @@ type Stream struct {
 	set     *Set
 	holder  *clients.Holder // for Config.Left, once for each topic
 	encoder Encoder
+	buffer  *eventloop.Buffer // for the results of Next; nil = they are allocated
 
 	wakeFilter *fanout.Filter
 	charge     filterCharge
@@ -66,6 +68,9 @@ func (s *Stream) Start(loop int) {
 	}
 }
 
+// UseBuffer is called by an engine that copies the result of Next at once.
+func (s *Stream) UseBuffer(b *eventloop.Buffer) { s.buffer = b }
+
 // Next returns the next items, as many as fit. Only an item that exceeds max by itself is split.
 func (s *Stream) Next(max int) (p []byte, end bool) {
 	switch {
@@ -74,6 +79,7 @@ func (s *Stream) Next(max int) (p []byte, end bool) {
 	case s.ending != notEnding:
 	case s.sent > 0:
 		p = s.nextPart(max)
+	case len(s.readers) == 1 && s.readers[0].isIdle(): // every delivery ends with this call
 	default:
 		for again := true; again; {
 			if p, again = s.nextItems(max); again {
@@ -117,7 +123,7 @@ func (s *Stream) nextItems(max int) (p []byte, run bool) {
 	if len(p) > max {
 		p = s.split(p, max)
 	}
-	return bytes.Clone(p), false
+	return s.buffer.Copy(p), false
 }
 
 // split returns the first max bytes of a text and keeps the rest. If such copies take too much

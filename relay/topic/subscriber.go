@@ -48,8 +48,7 @@ func (s *Subscriber) Next(max int) (p []byte, end bool) { return s.next(max, nil
 
 // next is Next with the sum of a gzip stream; nil = it is not compressed.
 func (s *Subscriber) next(max int, sum *ringbuf.Sum) (p []byte, end bool) {
-	t := s.topic
-	if log := t.log.Load(); s.stream == nil && s.revision == log.number && !s.loginIsDue() && !s.sourceHasChanged() {
+	if log := s.topic.log.Load(); s.stream == nil && s.isCurrent(log.number) {
 		if log.ring.Lag(s.cursor) > 0 {
 			var next run
 			if s.peek(&next, log.ring, max, sum != nil); next.events > 0 && len(next.bytes) <= max {
@@ -57,7 +56,7 @@ func (s *Subscriber) next(max int, sum *ringbuf.Sum) (p []byte, end bool) {
 				s.counters().bytes.Add(uint64(len(next.bytes)))
 				return next.bytes, false
 			}
-		} else if !t.end.includes(s.rank) && !t.set.drain.includes(s.rank) {
+		} else if !s.isDeparting() {
 			return nil, false
 		}
 	}
@@ -68,6 +67,16 @@ func (s *Subscriber) next(max int, sum *ringbuf.Sum) (p []byte, end bool) {
 		idleStreams.Put(stream)
 	}
 	return p, end
+}
+
+// isCurrent reports whether nothing comes before the events of that revision of the log.
+func (s *Subscriber) isCurrent(revision uint16) bool {
+	return s.revision == revision && !s.loginIsDue() && !s.sourceHasChanged()
+}
+
+// isDeparting reports whether the topic's end or a drain has reached the subscriber.
+func (s *Subscriber) isDeparting() bool {
+	return s.topic.end.includes(s.rank) || s.topic.set.drain.includes(s.rank)
 }
 
 var idleStreams = sync.Pool{New: func() any { return &Stream{merge: merge{readers: make([]reader, 1)}} }}

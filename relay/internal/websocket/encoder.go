@@ -24,14 +24,9 @@ func (s *Session) Encoder() topic.Encoder { return (*encoder)(s) }
 func (e *encoder) Heartbeat() []byte { return ws.CompiledPing }
 
 func (e *encoder) Append(dst []byte, it *topic.Item) []byte {
-	var buffer [256]byte
 	switch it.Kind {
 	case topic.ItemEvent:
-		// Only the id depends on the stream.
-		envelope := topic.Item{Kind: topic.ItemControl, Topic: it.Topic, ID: it.ID}
-		head := bytes.TrimSuffix(envelope.AppendJSON(buffer[:0]), []byte(`"data":""}`))
-		tail := e.config.cache.members(it)
-		return append(append(appendHeader(dst, ws.OpText, len(head)+len(tail)), head...), tail...)
+		return e.config.cache.get(it).appendFrame(dst, it)
 	case topic.ItemClose:
 		e.closure = closureOf(it) // the session sends it, after the replies that it owes
 		return dst
@@ -41,6 +36,7 @@ func (e *encoder) Append(dst []byte, it *topic.Item) []byte {
 	if e.quiet {
 		return dst
 	}
+	var buffer [256]byte
 	control := *it
 	if it.Kind == topic.ItemProgress {
 		control.Type = typeProgress
@@ -76,31 +72,52 @@ type eventCache struct {
 
 type cachedEvent struct {
 	body    *byte
-	members []byte
+	members []byte // what follows the id in the JSON object
+
+	// The frame's start, up to members, for the stream that came first. Nearly all streams of one
+	// topic have the same.
+	topic, id string
+	head      []byte
+}
+
+func (e *cachedEvent) appendFrame(dst []byte, it *topic.Item) []byte {
+	if it.Topic == e.topic && string(it.ID) == e.id {
+		return append(append(dst, e.head...), e.members...)
+	}
+	return append(e.appendHead(dst, it), e.members...)
+}
+
+func (e *cachedEvent) appendHead(dst []byte, it *topic.Item) []byte {
+	var buffer [256]byte
+	envelope := topic.Item{Kind: topic.ItemControl, Topic: it.Topic, ID: it.ID}
+	head := bytes.TrimSuffix(envelope.AppendJSON(buffer[:0]), []byte(`"data":""}`))
+	return append(appendHeader(dst, ws.OpText, len(head)+len(e.members)), head...)
 }
 
 var cacheSeed = maphash.MakeSeed()
 
-// members returns what follows the id in the JSON object of an event.
-func (c *eventCache) members(it *topic.Item) []byte {
+// get returns the encoded form of the item's event.
+func (c *eventCache) get(it *topic.Item) *cachedEvent {
 	body := it.Event.Body
 	slot := &c.slots[maphash.Comparable(cacheSeed, &body[0])%cacheSlots]
 	if found := slot.Load(); found != nil && found.body == &body[0] {
-		return found.members
+		return found
 	}
+	e := &cachedEvent{body: &body[0], topic: it.Topic, id: string(it.ID)}
 	bare := topic.Item{Kind: topic.ItemEvent, Event: it.Event}
-	members := bare.AppendJSON(make([]byte, 0, len(body)+len(body)/4+16))[len("{"):]
-	if c.added.Add(int64(cap(members))) > cacheBytes {
+	e.members = bare.AppendJSON(make([]byte, 0, len(body)+len(body)/4+16))[len("{"):]
+	e.head = e.appendHead(nil, it)
+	if c.added.Add(int64(len(e.id)+cap(e.head)+cap(e.members))) > cacheBytes {
 		c.clear()
 	}
-	slot.Store(&cachedEvent{&body[0], members})
+	slot.Store(e)
 	if !c.expiring.Swap(true) {
 		time.AfterFunc(cacheLife, func() {
 			c.expiring.Store(false)
 			c.clear()
 		})
 	}
-	return members
+	return e
 }
 
 func (c *eventCache) clear() {

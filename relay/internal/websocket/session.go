@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"freshet/relay/internal/duplex"
+	"freshet/relay/internal/eventloop"
 	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
 )
@@ -128,6 +129,9 @@ func (s *Session) Close(cause error) {
 		s.stream.Close(cause)
 	}
 }
+
+// UseBuffer passes the loop's buffer on to the stream.
+func (s *Session) UseBuffer(b *eventloop.Buffer) { b.Lend(s.stream) }
 
 // WakeFilter returns the key filter of the stream.
 func (s *Session) WakeFilter() *fanout.Filter { return fanout.FilterOf(s.stream) }
