@@ -46,9 +46,9 @@ func (r *Relay) checkDev(req *http.Request) *Problem {
 
 // isFromOtherSite reports whether a page of another site has sent the request, whatever its method.
 func (r *Relay) isFromOtherSite(req *http.Request) bool {
-	checked := req.WithContext(req.Context())
+	checked := *req
 	checked.Method = http.MethodPost // Check allows every GET
-	return r.cross.Check(checked) != nil
+	return r.cross.Check(&checked) != nil
 }
 
 func needsToken(format string, args ...any) *Problem {

@@ -48,17 +48,17 @@ const (
 type metrics struct {
 	invited prometheus.Counter
 	limits  *prometheus.GaugeVec
-	joins   *prometheus.CounterVec
-	posts   *prometheus.CounterVec
+	joins   map[joined]prometheus.Counter
+	posts   map[posted]prometheus.Counter
 	hits    limitHits
 	batches *prometheus.CounterVec // refused, by batchLimit
 }
 
-func (m *metrics) joined(how joined) { m.joins.WithLabelValues(string(how)).Inc() }
-func (m *metrics) posted(how posted) { m.posts.WithLabelValues(string(how)).Inc() }
+func (m *metrics) joined(how joined) { m.joins[how].Inc() }
+func (m *metrics) posted(how posted) { m.posts[how].Inc() }
 
 func newMetrics(r *Relay) *metrics {
-	m := &metrics{hits: newLimitHits(r)}
+	m := &metrics{hits: newLimitHits(r), joins: map[joined]prometheus.Counter{}, posts: map[posted]prometheus.Counter{}}
 	r.config.Metrics.MustRegister(m.hits, topicRanks{r})
 	for _, e := range r.engines {
 		r.config.Metrics.MustRegister(e)
@@ -74,13 +74,13 @@ func newMetrics(r *Relay) *metrics {
 		return 0
 	}
 
-	m.joins = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_subscribes_total", Help: "Subscribe requests by how they were answered."}, []string{"answer"})
+	joins := register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_subscribes_total", Help: "Subscribe requests by how they were answered."}, []string{"answer"})
 	for _, how := range []joined{joinedLive, joinedReplay, joinedGap, joinedEnded, joinedOverload, joinedRefused, joinedExpired} {
-		m.joins.WithLabelValues(string(how)) // at zero
+		m.joins[how] = joins.WithLabelValues(string(how)) // at zero
 	}
-	m.posts = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_publishes_total", Help: "Publish requests that are over, by outcome."}, []string{"outcome"})
+	posts := register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_publishes_total", Help: "Publish requests that are over, by outcome."}, []string{"outcome"})
 	for _, how := range []posted{postedCommitted, postedDuplicate, postedConflict, postedRefused, postedFailed} {
-		m.posts.WithLabelValues(string(how))
+		m.posts[how] = posts.WithLabelValues(string(how))
 	}
 	m.batches = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_batch_limit_hits_total", Help: "Batches refused at one of their fixed limits."}, []string{"limit"})
 	for _, name := range []batchLimit{limitBatchItems, limitBatchEvents, limitBatchBytes, limitBatchFanout, limitBatchMemory} {

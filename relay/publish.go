@@ -9,7 +9,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"mime"
 	"net/http"
 	"net/url"
 	"slices"
@@ -120,6 +119,9 @@ func (r *Relay) publisherTopic(req *http.Request, parameters ...string) (topic s
 // checkParameters refuses unknown parameters. Otherwise an event with type=goal instead of event=goal would silently
 // have no type.
 func checkParameters(query url.Values, known []string) *Problem {
+	if len(query) == 0 {
+		return nil
+	}
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		switch {
 		case !slices.Contains(known, name):
@@ -324,12 +326,8 @@ func idempotencyKey(h http.Header, publisher string) (string, *Problem) {
 
 // isMedia reports whether the value of a Content-Type names the media type.
 func isMedia(contentType, want string) bool {
-	got, _, err := mime.ParseMediaType(contentType)
-	if err != nil { // a valid type can have an invalid parameter
-		got, _, _ = strings.Cut(contentType, ";")
-		got = strings.ToLower(strings.TrimSpace(got))
-	}
-	return got == want
+	got, _, _ := strings.Cut(contentType, ";")
+	return strings.ToLower(strings.TrimSpace(got)) == want
 }
 
 // published is the answer to a publish request.

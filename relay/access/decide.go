@@ -67,7 +67,13 @@ func (a *Authorizer) Decide(r Request) (v Verdict, ask func(answer func(Verdict)
 	if v.Reason != unknownKey && v.Reason != noKeys || !rs.keys.mayFetch() {
 		return rs.conclude(&r, v)
 	}
-	return v, func(answer func(Verdict)) { // the key may be new
+	return v, rs.fetchKeysFor(r) // the key may be new
+}
+
+// fetchKeysFor returns a function that fetches the keys and decides again. It takes a copy,
+// so that only requests that wait are moved to the heap.
+func (rs *rules) fetchKeysFor(r Request) func(answer func(Verdict)) {
+	return func(answer func(Verdict)) {
 		again := func() {
 			v, ask := rs.conclude(&r, rs.judge(&r))
 			if ask != nil {
@@ -88,7 +94,8 @@ func (rs *rules) conclude(r *Request, v Verdict) (Verdict, func(func(Verdict))) 
 		key := fingerprintOf(rs.config.Ask, r.Topic, r.cookie, r.authorization)
 		g, o := rs.remembered(key)
 		if g == nil {
-			return v, func(answer func(Verdict)) { rs.ask(key, r, answer) }
+			waiting := *r
+			return v, func(answer func(Verdict)) { rs.ask(key, &waiting, answer) }
 		}
 		v = o.verdict(g)
 	}

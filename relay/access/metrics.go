@@ -1,6 +1,8 @@
 package access
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
@@ -33,7 +35,13 @@ const (
 var reasons = []Reason{noToken, tooLong, malformed, algorithm, signature, unknownKey, missingClaim, expired, notYetValid,
 	wrongAudience, wrongIssuer, revoked, wrongTopic, noKeys, askedUnknown, askedForbidden, askedSilence, busy}
 
+type decision struct {
+	action Action
+	reason Reason
+}
+
 type metrics struct {
+	known     map[decision]prometheus.Counter // cheaper than a lookup by labels
 	decisions *prometheus.CounterVec
 	fetches   *prometheus.CounterVec
 }
@@ -44,6 +52,7 @@ func newMetrics(a *Authorizer) *metrics {
 		register.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
 	}
 	m := &metrics{
+		known: map[decision]prometheus.Counter{},
 		decisions: register.NewCounterVec(prometheus.CounterOpts{
 			Name: "freshet_relay_access_decisions_total", Help: "Requests to read or to publish, by what was decided: allowed, or why not.",
 		}, []string{"action", "decision"}),
@@ -53,7 +62,7 @@ func newMetrics(a *Authorizer) *metrics {
 	}
 	for _, action := range []Action{Read, Publish, Watch} {
 		for _, reason := range append([]Reason{""}, reasons...) {
-			m.decision(action, reason) // at zero
+			m.known[decision{action, reason}] = m.decision(action, reason) // at zero
 		}
 	}
 	m.fetch(true)
@@ -70,10 +79,10 @@ func newMetrics(a *Authorizer) *metrics {
 }
 
 func (m *metrics) decision(a Action, why Reason) prometheus.Counter {
-	if why == "" {
-		why = "allowed"
+	if counter := m.known[decision{a, why}]; counter != nil {
+		return counter
 	}
-	return m.decisions.WithLabelValues(string(a), string(why))
+	return m.decisions.WithLabelValues(string(a), string(cmp.Or(why, "allowed")))
 }
 
 func (m *metrics) fetch(ok bool) prometheus.Counter {

@@ -102,6 +102,9 @@ func (rs *rules) publishable(token string) (g *Grant, topics patterns) {
 
 // publisherOf returns the grant of a static token, and whether it allows publishing to the topic.
 func (rs *rules) publisherOf(token, topic string) (g *Grant, allowed bool) {
+	if len(rs.publishers) == 0 {
+		return nil, false
+	}
 	hash := sha256.Sum256([]byte(token))
 	for _, p := range rs.publishers {
 		if found := p.find(hash); found != nil && !allowed {

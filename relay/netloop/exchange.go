@@ -36,7 +36,7 @@ type exchange struct {
 	end      bool          // the body ends after chunk
 	closed   error         // why the stream is over; nil = it is not
 	waiting  bool          // the handler waits for taken
-	taken    chan struct{} // of capacity 1: the loop has taken the chunk
+	taken    chan struct{} // of capacity 1, made by the first wait: the loop has taken the chunk
 	credit   int           // bytes of the request's body that were read
 	proceed  bool          // the handler wants the body: 100 (Continue)
 	takeover *takeover     // by Take, for the loop
@@ -72,7 +72,7 @@ func (c *conn) begin(s *stream, fields []hpack.HeaderField, end bool) {
 		c.drop(s, push.ErrGone)
 		return
 	}
-	x := &exchange{stream: s, taken: make(chan struct{}, 1), place: place}
+	x := &exchange{stream: s, place: place}
 	r, status := c.newRequest(fields, end)
 	if status != 0 {
 		e.requests.Give(place)
@@ -333,7 +333,9 @@ func (x *exchange) offer(p []byte, pooled *buffer, end bool) error {
 // await waits until the loop has taken the chunk. x.mu is held.
 func (x *exchange) await() {
 	for x.chunk != nil && x.closed == nil {
-		x.waiting = true
+		if x.waiting = true; x.taken == nil {
+			x.taken = make(chan struct{}, 1)
+		}
 		x.mu.Unlock()
 		<-x.taken
 		x.mu.Lock()

@@ -38,6 +38,7 @@ type epoll struct {
 	ready  int // how many events there are
 	failed error
 	ask    func(fd uintptr) bool // reports whether to stop waiting; made once, so that wait allocates nothing
+	asked  bool                  // in this wait
 	alarm  bool                  // a deadline is set on file
 
 	woken atomic.Bool
@@ -68,6 +69,7 @@ func newEpoll() (*epoll, error) {
 	}
 	p.ask = func(uintptr) bool {
 		p.collect()
+		p.asked = true
 		return p.ready > 0 || p.failed != nil || p.woken.Load()
 	}
 	return p, nil
@@ -132,9 +134,10 @@ func (p *epoll) collect() {
 }
 
 func (p *epoll) wait(d time.Duration) error {
-	p.ready = 0
-	p.collect()
-	if p.ready == 0 && p.failed == nil && d != 0 && !p.woken.Load() {
+	p.ready, p.asked = 0, false
+	if d == 0 || p.woken.Load() {
+		p.collect()
+	} else {
 		if d > 0 {
 			p.file.SetReadDeadline(time.Now().Add(d))
 			p.alarm = true
@@ -145,6 +148,9 @@ func (p *epoll) wait(d time.Duration) error {
 		// wake sets woken first, and then the deadline. So either ask sees woken, or Read ends.
 		if err := p.raw.Read(p.ask); errors.Is(err, os.ErrDeadlineExceeded) {
 			p.alarm = true // wake may have set a deadline
+			if !p.asked {  // the deadline had passed already; wake-ups must not starve the sockets
+				p.collect()
+			}
 		} else if err != nil {
 			return fmt.Errorf("epoll: %w", err)
 		}

@@ -11,9 +11,9 @@ import (
 )
 
 // newRequest returns the http.Request of fields, which h2 has validated, or the status that refuses them.
-func (c *conn) newRequest(fields []hpack.HeaderField, end bool) (r *http.Request, status int) {
+func (c *conn) newRequest(fields []hpack.HeaderField, end bool) (r http.Request, status int) {
 	peer := c.peer()
-	r = &http.Request{
+	r = http.Request{
 		Proto: "HTTP/2.0", ProtoMajor: 2,
 		Header:     make(http.Header, len(fields)),
 		Body:       http.NoBody,
@@ -53,7 +53,7 @@ func (c *conn) newRequest(fields []hpack.HeaderField, end bool) (r *http.Request
 		}
 	}
 	if path == "" {
-		return nil, http.StatusNotImplemented // CONNECT
+		return r, http.StatusNotImplemented // CONNECT
 	}
 	if !end {
 		r.ContentLength = -1
@@ -66,11 +66,11 @@ func (c *conn) newRequest(fields []hpack.HeaderField, end bool) (r *http.Request
 		r.URL = &url.URL{Path: "*"}
 	} else {
 		if !strings.HasPrefix(path, "/") {
-			return nil, http.StatusBadRequest
+			return r, http.StatusBadRequest
 		}
 		u, err := url.ParseRequestURI(path)
 		if err != nil {
-			return nil, http.StatusBadRequest
+			return r, http.StatusBadRequest
 		}
 		r.URL = u
 	}

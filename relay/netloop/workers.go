@@ -2,7 +2,7 @@ package netloop
 
 import "sync"
 
-const maxIdleWorkers = 16
+const maxIdleWorkers = 64
 
 // workers runs handlers and handshakes in goroutines that are reused. Growing the stack of a new
 // goroutine takes a tenth of the CPU time of a request. Work never waits for a free worker.
