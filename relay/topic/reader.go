@@ -91,8 +91,8 @@ func (r *reader) read(b *batch) readResult {
 // isIdle reports, at a fraction of its cost, that read would do nothing.
 func (r *reader) isIdle() bool {
 	s := r.sub
-	return s != nil && r.ring.Lag(s.cursor) == 0 && r.live && r.unread == notUnread && r.ending == notEnding &&
-		r.replica == nil && r.backlog == backlog{} && s.isCurrent(s.topic.log.Load().number) && !s.isDeparting()
+	return s != nil && s.isCurrent(s.topic.log.Load().number) && r.ring.Lag(s.cursor) == 0 && !s.isDeparting() &&
+		r.live && r.unread == notUnread && r.ending == notEnding && r.replica == nil && r.backlog == backlog{}
 }
 
 // isStale reports whether the log has a newer revision. A ring that was replaced frees its events,
