@@ -105,12 +105,11 @@ func (a *arrival) countJoin(sub *topic.Subscription) {
 
 // streamHeaders sets the headers of a stream. Caches must not keep it, and proxies must not change it or wait for more of it.
 func (f *format) streamHeaders(h http.Header) {
-	h.Set("Content-Type", "text/event-stream")
+	values := []string{"text/event-stream", "no-store, no-transform", "no"} // one allocation
 	if f.charset {
-		h.Set("Content-Type", "text/event-stream; charset=utf-8")
+		values[0] = "text/event-stream; charset=utf-8"
 	}
-	h.Set("Cache-Control", "no-store, no-transform")
-	h.Set("X-Accel-Buffering", "no")
+	h["Content-Type"], h["Cache-Control"], h["X-Accel-Buffering"] = values[0:1:1], values[1:2:2], values[2:]
 	h.Add("Vary", "Accept-Encoding")
 	if f.Gzip {
 		h.Set("Content-Encoding", "gzip")

@@ -68,6 +68,7 @@ func (c *conn) connect(l *listener) {
 	e.admission.endHandshake(c)
 	_ = c.net.SetDeadline(time.Time{})
 	if !multiplexed {
+		c.net = quiet(c.net)
 		if c.secure != nil {
 			e.inProcess.deliver(c.secure)
 		} else {

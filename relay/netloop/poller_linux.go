@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -38,6 +39,7 @@ type epoll struct {
 	ready  int // how many events there are
 	failed error
 	ask    func(fd uintptr) bool // reports whether to stop waiting; made once, so that wait allocates nothing
+	turns  uint                  // since the loop last slept
 	asked  bool                  // in this wait
 	alarm  bool                  // a deadline is set on file
 
@@ -69,8 +71,11 @@ func newEpoll() (*epoll, error) {
 	}
 	p.ask = func(uintptr) bool {
 		p.collect()
-		p.asked = true
-		return p.ready > 0 || p.failed != nil || p.woken.Load()
+		if p.asked = true; p.ready > 0 || p.failed != nil || p.woken.Load() {
+			return true
+		}
+		p.turns = 0
+		return false
 	}
 	return p, nil
 }
@@ -123,18 +128,30 @@ func (p *epoll) forget(c *conn) {
 	}
 }
 
+// busyTurns is how often a loop that never sleeps wakes the runtime's monitor, which preempts
+// goroutines and polls the network for them. Otherwise the monitor is left asleep; see quietConn.
+const busyTurns = 4
+
+// collect takes the events that are there.
 func (p *epoll) collect() {
-	n, err := unix.EpollWait(p.fd, p.events[:], 0)
+	var n uintptr
+	var err unix.Errno
+	if fd, room := uintptr(p.fd), uintptr(len(p.events)); p.turns%busyTurns == busyTurns-1 {
+		n, _, err = unix.Syscall6(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&p.events)), room, 0, 0, 0)
+	} else {
+		n, _, err = unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&p.events)), room, 0, 0, 0)
+	}
 	switch {
-	case err == nil:
-		p.ready = n
-	case !errors.Is(err, unix.EINTR):
+	case err == 0:
+		p.ready = int(n)
+	case err != unix.EINTR:
 		p.failed = fmt.Errorf("epoll: %w", err)
 	}
 }
 
 func (p *epoll) wait(d time.Duration) error {
 	p.ready, p.asked = 0, false
+	p.turns++
 	if d == 0 || p.woken.Load() {
 		p.collect()
 	} else {

@@ -220,7 +220,10 @@ var _ io.StringWriter = (*response)(nil)
 // responseFields returns a handler's header as HTTP/2 has it: in lower case, without fields about the connection (RFC 9113 8.2.2), and
 // without invalid ones.
 func responseFields(h http.Header) []hpack.HeaderField {
-	fields := make([]hpack.HeaderField, 0, len(h)+1)
+	return appendResponseFields(make([]hpack.HeaderField, 0, 12), h) // inlined, so on the caller's stack
+}
+
+func appendResponseFields(fields []hpack.HeaderField, h http.Header) []hpack.HeaderField {
 	dated := false
 	for name, values := range h {
 		switch name {

@@ -20,3 +20,6 @@ func setSocketOptions(nc net.Conn, unsent int, unacknowledged time.Duration) {
 func outOfDescriptors(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
+
+// quiet is an optimization for Linux.
+func quiet(nc net.Conn) net.Conn { return nc }
