@@ -190,7 +190,25 @@ func (m *Members) broadcast() error {
 	if m.list == nil { // a cluster of one
 		return nil
 	}
-	return m.list.UpdateNode(time.Second)
+	return m.untilGossiped(func() error { return m.list.UpdateNode(time.Second) })
+}
+
+// untilGossiped repeats update until gossip has this relay's current metadata. memberlist drops an
+// update that races with the refutation of a suspicion, and keeps spreading the old metadata. A
+// joining relay would then never become ready.
+func (m *Members) untilGossiped(update func() error) (err error) {
+	const attempts = 5
+	for range attempts {
+		err = update()
+		m.mu.Lock()
+		self, member := m.alive[m.Name]
+		stale := member && (self.State != m.state || self.settings != m.settings)
+		m.mu.Unlock()
+		if !stale {
+			break
+		}
+	}
+	return err
 }
 
 // otherSettings lists the relays in view whose settings differ from those of this relay.
