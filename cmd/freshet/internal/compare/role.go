@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -77,7 +78,6 @@ func serveJob[Job, Result any](ctx context.Context, do func(context.Context, Job
 type crowdJob struct {
 	Address, Path string
 	Viewers       int
-	InFlight      int // unbounded, handshakes would time out in the client's own run queue
 }
 
 type crowdResult struct {
@@ -85,15 +85,24 @@ type crowdResult struct {
 	Retries int64
 }
 
-// arrive connects viewers until each has the topic's state. Like EventSource, they retry.
+// arrive dials all viewers at once, and waits until each has the state. Like EventSource, they retry.
 func arrive(ctx context.Context, job crowdJob) (crowdResult, error) {
 	const attempts = 20
 	a := &audience{address: job.Address, fromState: true}
 	var retries atomic.Int64
-	began := time.Now()
-	err := parallel(job.Viewers, job.InFlight, func(int) (err error) {
+	var prepared sync.WaitGroup
+	prepared.Add(job.Viewers)
+	awaitStart := sync.OnceValue(func() time.Time {
+		prepared.Wait()
+		return time.Now()
+	})
+	err := parallel(job.Viewers, job.Viewers, func(int) (err error) {
+		together := sync.OnceFunc(func() {
+			prepared.Done()
+			awaitStart()
+		})
 		for range attempts {
-			if _, err = a.connect(ctx, job.Path); err == nil {
+			if _, err = a.connectAfter(ctx, job.Path, together); err == nil {
 				break
 			}
 			retries.Add(1)
@@ -101,5 +110,5 @@ func arrive(ctx context.Context, job crowdJob) (crowdResult, error) {
 		}
 		return err
 	})
-	return crowdResult{time.Since(began).Seconds(), retries.Load()}, err
+	return crowdResult{time.Since(awaitStart()).Seconds(), retries.Load()}, err
 }

@@ -121,7 +121,7 @@ func kickoff(t *trial) {
 		go func() { deliveries <- t.deliver(arriving, p, perSecond, math.MaxInt, watchers) }()
 		job := crowdJob{
 			Address: t.server.public, Path: fmt.Sprintf(t.server.statePath, "match"),
-			Viewers: crowd, InFlight: t.scaled(1000),
+			Viewers: crowd,
 		}
 		t.check(callRole(t.ctx, crowdRole, job, &arrived))
 		done()

@@ -116,12 +116,42 @@ func (discardTickets) Put(string, *tls.ClientSessionState)        {}
 
 // connect opens a connection with one stream. It is closed when ctx ends.
 func (a *audience) connect(ctx context.Context, path string) (*connection, error) {
-	tcp, err := (&net.Dialer{Timeout: stallLimit, KeepAlive: -1}).DialContext(ctx, "tcp", a.address)
-	if err != nil {
+	return a.connectAfter(ctx, path, func() {})
+}
+
+// A lateConn dials when the ClientHello is written.
+type lateConn struct {
+	net.Conn
+	dial func() (net.Conn, error)
+}
+
+func (c *lateConn) Write(p []byte) (n int, err error) {
+	if c.Conn == nil {
+		if c.Conn, err = c.dial(); err != nil {
+			return 0, err
+		}
+	}
+	return c.Conn.Write(p)
+}
+
+// connectAfter is connect with a call of wait between computing the ClientHello and dialing.
+func (a *audience) connectAfter(ctx context.Context, path string, wait func()) (*connection, error) {
+	tcp := &lateConn{dial: func() (net.Conn, error) {
+		wait()
+		tcp, err := (&net.Dialer{Timeout: stallLimit, KeepAlive: -1}).DialContext(ctx, "tcp", a.address)
+		if err == nil {
+			closeWith(ctx, tcp)
+			_ = tcp.SetDeadline(time.Now().Add(stallLimit))
+		}
+		return tcp, err
+	}}
+	c := &connection{audience: a, tls: tls.Client(tcp, clientTLS)}
+	if err := c.tls.Handshake(); err != nil {
+		if tcp.Conn != nil {
+			tcp.Close()
+		}
 		return nil, err
 	}
-	closeWith(ctx, tcp)
-	c := &connection{audience: a, tls: tls.Client(tcp, clientTLS)}
 	c.encoder = hpack.NewEncoder(&c.header)
 	c.framer = http2.NewFramer(&c.out, c.tls)
 	c.framer.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
