@@ -49,6 +49,12 @@ func KeyOf(body []byte) (key []byte, remove bool) {
 	return key, remove
 }
 
+// IsOriginGap reports whether body is that of a gap whose events no relay has seen, so that any
+// value may be outdated. A merge's gap is different: the merge brings the values.
+func IsOriginGap(body []byte) bool {
+	return IsControl(body) && bytes.Contains(body, []byte(`"reason":"origin"`))
+}
+
 // IsControl reports whether body is that of a control event, such as an origin's gap.
 func IsControl(body []byte) bool { return hasPrefix(body, "event: freshet.") }
 
@@ -74,12 +80,14 @@ func withMark(body []byte, line string) []byte {
 type header struct {
 	key                       []byte
 	remove, control, snapshot bool
+	originGap                 bool
 	complete                  int // see MarkComplete; -1 = not marked
 }
 
 func headerOf(body []byte) header {
 	key, remove, rest := cutKey(body)
 	h := header{key: key, remove: remove, control: key == nil && IsControl(body), complete: -1}
+	h.originGap = h.control && IsOriginGap(body)
 	if len(rest) > 0 && rest[0] == 'd' { // data, as in nearly all events
 		return h
 	}

@@ -25,7 +25,7 @@ type state struct {
 	lostBefore atomic.Uint64 // values before this sequence may be missing
 	restated   atomic.Uint64 // events before this sequence do not matter to the state
 
-	gap atomic.Uint64 // the newest gap that this ring has held; 0 = none
+	gap atomic.Uint64 // the newest gap of the origin; 0 = none
 
 	// Writers hold the ring's mu and this one, briefly. Readers hold this one only.
 	mu sync.RWMutex
@@ -132,8 +132,10 @@ func (s *state) add(h *header, seq uint64, size int, current bool) {
 		raise(&s.restated, seq)
 	}
 	next := slot{seq: seq, size: uint32(size), remove: h.remove}
+	if h.originGap {
+		raise(&s.gap, seq)
+	}
 	if h.control {
-		s.gap.Store(seq)
 		if next.record, current = &s.control, false; s.snapshot {
 			s.cause = LostElsewhere
 			raise(&s.lostBefore, seq+1) // the origin has skipped events that follow the snapshot

@@ -19,6 +19,7 @@ type Horizon struct {
 	Keyed   uint64 // the newest event of any key that the checkpoint does not name
 	Unkeyed uint64 // the newest event without a key
 	Control uint64 // the newest control event
+	Gap     uint64 // the newest gap of the origin
 
 	// The state is partial if LostBefore > Restated.
 	LostBefore uint64 // values before it may be missing
@@ -42,7 +43,7 @@ func (r *Ring) CheckpointAfter(after, upTo Cursor) Checkpoint {
 		return Checkpoint{Horizon: Horizon{Keyed: floor, Unkeyed: end, Control: floor}}
 	}
 	c := Checkpoint{
-		Horizon: Horizon{s.floor, s.unkeyed, s.control.newestUpTo(end), s.lostBefore.Load(), s.restated.Load(), s.snapshot},
+		Horizon: Horizon{s.floor, s.unkeyed, s.control.newestUpTo(end), s.gap.Load(), s.lostBefore.Load(), s.restated.Load(), s.snapshot},
 	}
 	if end >= r.oldest.Load() {
 		c.Horizon.Unkeyed = end
@@ -72,6 +73,7 @@ func (r *Ring) Restore(c Checkpoint) {
 	s.order = make([]slot, 0, len(c.Events))
 	s.lostBefore.Store(c.Horizon.LostBefore)
 	s.restated.Store(c.Horizon.Restated)
+	s.gap.Store(c.Horizon.Gap)
 
 	// Replay the events that the ring lacks, as if each were appended and evicted.
 	events, last := c.Events, uint64(0)

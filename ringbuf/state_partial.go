@@ -7,8 +7,8 @@ func (r *Ring) Partial() bool {
 	return partial
 }
 
-// Outdated reports whether a value that f selects precedes a gap in the log, so that its key may have
-// changed unseen. f can be nil. A Checkpoint does not carry gaps that are evicted.
+// Outdated reports whether a value that f selects precedes a gap of the origin, so that its key may
+// have changed unseen. f can be nil.
 func (r *Ring) Outdated(f *KeyFilter) bool {
 	s := r.state.Load()
 	if s == nil {

@@ -7,6 +7,7 @@ const (
 	tagLostBefore  tag = 21 // Note.LostBefore
 	tagEvicted     tag = 22 // Page.Evicted
 	tagInParts     tag = 23 // Begin.InParts
+	tagOriginGap   tag = 24 // StateDetail.Horizon.Gap
 )
 
 func (c *coder) stateDetail(detail **StateDetail) {
@@ -17,6 +18,7 @@ func (c *coder) stateDetail(detail **StateDetail) {
 		d, h := *detail, &(*detail).Horizon
 		c.fields(&d.Others, &h.Keyed, &h.Unkeyed, &h.Control, &h.LostBefore, &h.Restated, &h.Snapshot)
 		list(c, &d.Changed, func(c *coder, k *ringbuf.KeySeq) { c.fields(&k.Key, &k.Seq) })
+		c.optional(tagOriginGap, &h.Gap)
 	})
 }
 

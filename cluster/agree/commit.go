@@ -343,6 +343,9 @@ func (r *Relay) commit(t *topic, seq uint64) {
 			o.pending = nil
 		}
 		if p.to != r.cfg.Name {
+			if c := t.children[p.to]; c != nil && c.sent < p.seq { // so that a publisher can read its own write there
+				r.feedChildren(t, t.target().visible)
+			}
 			r.send(p.to, p.message)
 		} else if m, ok := p.message.(Published); ok {
 			r.onPublished(t, r.cfg.Name, m)

@@ -23,6 +23,7 @@ type MergedValue struct {
 // originals has the Original of each merged value or removal, while the ring or the state keeps it.
 type originals struct {
 	list    []MergedValue // ascending by Seq
+	pruned  uint64        // the newest Seq that pruning has looked at
 	inState int           // evicted entries that the last pruning left
 }
 
@@ -44,6 +45,17 @@ func (r *rarities) originalsUpTo(seq uint64) []MergedValue {
 		return nil
 	}
 	return r.originals.list[:r.originals.index(seq+1)]
+}
+
+// newestOriginal returns the sequence of the last merged value up to an evicted one; 0 = none.
+func (r *rarities) newestOriginal(base uint64) (seq uint64) {
+	if r == nil {
+		return 0
+	}
+	if list := r.originalsUpTo(base); len(list) > 0 {
+		seq = list[len(list)-1].Seq
+	}
+	return max(seq, r.originals.pruned)
 }
 
 func (l *Log) noteOriginal(v MergedValue) {
@@ -69,6 +81,7 @@ func (l *Log) pruneOriginals() {
 		current[e.At.Seq] = true
 	}
 	o := &l.rare.originals
+	o.pruned = max(o.pruned, o.list[evicted-1].Seq)
 	o.list = slices.Clone(slices.DeleteFunc(o.list, func(v MergedValue) bool {
 		return v.Seq <= l.base && !current[v.Seq]
 	}))

@@ -32,6 +32,7 @@ type router struct {
 	vanished            []Position
 	placed              []Alias       // where entries stood on lost branches, ascending by Seq; also of entries that are not visible yet
 	values              []MergedValue // the kept entries that are merged and have a key
+	evictedValue        uint64        // the newest such entry that is evicted; 0 = none
 	attached            bool          // for subscribers that are here: events that they have seen and the log does not show yet are left out later
 	now                 int64         // the time at which a client comes, Unix seconds; zero: none does
 }
@@ -49,8 +50,9 @@ func (c *router) tooOldToMerge(epoch uint64) bool {
 func (l *Log) router() *router {
 	return &router{
 		spans: slices.Clone(l.spans), lost: slices.Clone(l.lost), vanished: l.rare.vanishedFrom(), base: l.base, visible: l.visible, head: l.head(),
-		placed: slices.Clone(l.rare.aliases(l.base, l.head())),
-		values: slices.Clone(l.rare.originalsUpTo(l.head())[len(l.rare.originalsUpTo(l.base)):]),
+		placed:       slices.Clone(l.rare.aliases(l.base, l.head())),
+		values:       slices.Clone(l.rare.originalsUpTo(l.head())[len(l.rare.originalsUpTo(l.base)):]),
+		evictedValue: l.rare.newestOriginal(l.base),
 	}
 }
 
@@ -205,7 +207,7 @@ func (c *router) route(p Place) Route {
 	if p.Lost != (Position{}) {
 		fork, more, lost := c.locate(p.Lost)
 		switch {
-		case found == Known && lost == Known && c.rereadValues(pieces, fork):
+		case found == Known && lost == Known && c.rereadValues(pieces, at, fork):
 			found = Unknown
 		case found == Known && lost == Known:
 			at, pieces = max(at, fork), append(pieces, more...)
@@ -245,11 +247,12 @@ func (c *router) route(p Place) Route {
 }
 
 // rereadValues reports whether a client has read values on a lost branch after it had passed them in
-// this log, up to seq. They have overwritten later ones, so it needs the state.
-func (c *router) rereadValues(read []lostRun, seq uint64) bool {
-	return len(read) > 0 && slices.ContainsFunc(c.values, func(v MergedValue) bool {
+// this log, up to seq. They have overwritten later ones, so it needs the state. Evicted values
+// that were merged after the branch's fork are assumed to be among them.
+func (c *router) rereadValues(read []lostRun, fork, seq uint64) bool {
+	return len(read) > 0 && (c.evictedValue > fork || slices.ContainsFunc(c.values, func(v MergedValue) bool {
 		return v.Seq < seq && inRuns(read, v.At)
-	})
+	}))
 }
 
 // lostWithCrash says that the event at a position of a lost branch was lost with a relay that crashed. If it has a place in this log, it was

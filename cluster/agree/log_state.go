@@ -42,6 +42,9 @@ func (l *Log) checkpoint(after, upTo uint64) (values []Entry, detail *StateDetai
 		if c.Horizon.Unkeyed = e.Seq; e.Kind == Gap || bytes.HasPrefix(e.Body, []byte("event: "+sse.ReservedPrefix)) {
 			c.Horizon.Control = e.Seq
 		}
+		if ringbuf.IsOriginGap(e.Body) {
+			c.Horizon.Gap = e.Seq
+		}
 		key, _ := ringbuf.KeyOf(e.Body)
 		switch {
 		case ringbuf.IsSnapshot(e.Body):

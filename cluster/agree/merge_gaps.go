@@ -55,15 +55,20 @@ func (t *topic) evictedSince(l *Log, fork uint64) (entries []Entry) {
 	if fork >= l.base || !t.hasSubscribers() || l.ended.Erased() {
 		return nil
 	}
+	reason := "evicted"
 	if l.ring != nil {
-		for _, event := range l.ring.Checkpoint(ringbuf.CursorAfter(l.base)).Events {
+		state := l.ring.Checkpoint(ringbuf.CursorAfter(l.base))
+		if seq := state.Horizon.Gap; fork < seq && seq <= l.base {
+			reason = "origin" // it stands in for that gap too
+		}
+		for _, event := range state.Events {
 			if e := l.stateEntry(event); e.Seq > fork {
 				e.Feed = valueOnly
 				entries = append(entries, e)
 			}
 		}
 	}
-	gap := t.gapEntry("evicted", l.position(l.base).String())
+	gap := t.gapEntry(reason, l.position(l.base).String())
 	if gap.Position = l.position(l.base); l.onlyFeedsEvictedSince(fork) {
 		gap.Feed = valueOnly
 	}

@@ -159,7 +159,7 @@ func (m *valueMerge) mayBeUnfinished(e *Entry) bool {
 		return false
 	}
 	last, ok := m.newest(string(key))
-	return ok && last.Epoch != l.spans.newest() && !l.rare.oddEntry(last.Seq).merged
+	return ok && last.Epoch != l.spans.newest()
 }
 
 // dropped takes an offered entry that counts only as a value, and is not appended.

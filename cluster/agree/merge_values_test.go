@@ -261,3 +261,82 @@ func TestMergeInterruptedByAFailover(t *testing.T) {
 	}
 	s.want("viewer of the lost branch", s.resume("b", saw.String()), "k=1 k=2")
 }
+
+// The same when the key's last event is itself the result of a merge.
+func TestSecondMergeInterruptedByAFailover(t *testing.T) {
+	s := newScenario(t, "abcd", smallRing)
+	for _, name := range s.names {
+		s.publish(name, ".")
+	}
+	s.split("ab", "c", "d")
+	s.publish("a", ".")
+	s.publish("d", "k=1 k=2#both")
+	s.publish("c", "k=2#both")
+	s.split("abd", "c")
+	saw, l := s.log("c").position(s.log("c").visible), s.log("b")
+	l.apply([]Note{{Alias: Alias{saw, l.visible}}})
+	s.split("a", "bd", "c")
+	s.split("a", "bcd")
+	s.want("viewer of the lost branch", s.resume("b", saw.String()), ". k=1 k=2")
+}
+
+// A viewer has read k=1 and k=2 in the merged log, and then k=1 again at a relay that still shows the
+// lost branch. It needs the state, even if both events are evicted.
+func TestValueRereadOnALostBranch(t *testing.T) {
+	for _, rest := range []string{"", evictAll} {
+		s := newScenario(t, "abc", smallRing)
+		for _, name := range s.names {
+			s.publish(name, ".")
+		}
+		s.split("ab", "c")
+		s.publish("a", ".")
+		s.publish("c", "k=1")
+		reread := s.log("c").position(s.log("c").visible)
+		s.split("abc")
+		s.publish("a", "k=2"+rest)
+		l := s.log("a")
+		if route := l.router().route(Place{At: reread, Lost: l.position(l.visible)}); route.Found == Known {
+			t.Errorf("with %q after it, the viewer goes on without a gap: %+v", rest, route)
+		}
+	}
+}
+
+func TestOutdatedValues(t *testing.T) {
+	gap := Entry{Kind: Gap, Body: []byte("event: freshet.gap\ndata: {\"reason\":\"origin\"}\n")}
+	want := func(s *scenario, outdated bool) {
+		s.t.Helper()
+		for _, name := range s.names {
+			if got := s.log(name).ring.Outdated(nil); got != outdated {
+				s.t.Errorf("at %s, outdated is %v", name, got)
+			}
+		}
+	}
+	t.Run("copied and stored after the gap's eviction", func(t *testing.T) {
+		s := newScenario(t, "abc", smallRing)
+		s.publish("a", "k=1")
+		s.commit("a", gap)
+		s.publish("a", evictAll)
+		s.publish("c", ".")
+		want(s, true)
+		for _, name := range s.names {
+			s.start(name)
+		}
+		s.split("abc")
+		s.publish("c", ".")
+		want(s, true)
+		s.publish("a", "k=2")
+		want(s, false)
+	})
+	for _, skipped := range []bool{false, true} {
+		eitherWay(t, fmt.Sprint("merge, origin's gap ", skipped), func(s *scenario, x, y string) {
+			s.publish(x, "k=0")
+			if s.split(x, y); skipped {
+				s.commit(x, gap)
+			}
+			s.publish(x, "j=1"+evictAll)
+			s.publish(y, ".")
+			s.split("ab")
+			want(s, skipped)
+		})
+	}
+}

@@ -177,10 +177,10 @@ func TestMutations(t *testing.T) {
 		mutation
 		from int
 	}{
-		{skipFence, 341}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 14}, {forgetAlias, 14}, {doubleCommit, 1},
-		{forgetEpoch, 120}, {forgetItem, 28}, {forgetLost, 4060},
-		{switchOwner, 4}, {noDetours, 45}, {publishEarly, 158}, {trustGossip, 586}, {forgetEnd, 4}, {skipBatch, 86},
-		{mergeAsNew, 36}, {forgetState, 1585},
+		{skipFence, 341}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 15}, {forgetAlias, 28}, {doubleCommit, 1},
+		{forgetEpoch, 128}, {forgetItem, 28}, {forgetLost, 4082},
+		{switchOwner, 4}, {noDetours, 45}, {publishEarly, 178}, {trustGossip, 602}, {forgetEnd, 8}, {skipBatch, 106},
+		{mergeAsNew, 36}, {forgetState, 1697},
 	} {
 		t.Run(string(m.mutation), func(t *testing.T) {
 			n := max(2000, *simSeeds)
