@@ -82,19 +82,22 @@ func (c *chaos) startValues() (check func()) {
 				}
 			}
 		}()
-		exact := 0
+		exact, warned := 0, 0
 		for _, p := range pages {
 			var wrong []string
+			var told bool
 			eventually(c.t, p.topic+" "+p.name+" is right or was told", func() (string, bool) {
-				var told bool
 				wrong, told = p.compare(published[p.topic])
 				return fmt.Sprint(len(wrong), " keys differ: ", wrong[:min(len(wrong), most)]), len(wrong) == 0 || told
 			})
 			if len(wrong) == 0 {
 				exact++
 			}
+			if told {
+				warned++
+			}
 		}
-		c.t.Logf("%d of %d viewers have exactly the publisher's values, the others were told", exact, len(pages))
+		c.t.Logf("%d of %d viewers have exactly the publisher's values; %d were told of a possible loss", exact, len(pages), warned)
 		if exact < len(pages)/2 {
 			c.t.Error("most viewers were only told: the run shows too little")
 		}

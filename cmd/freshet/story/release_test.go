@@ -46,7 +46,7 @@ var buildRelease = sync.OnceValues(func() (dir string, err error) {
 })
 
 // releaseDir returns a directory with the release's source and its binary, freshet.
-func releaseDir(t *testing.T) string {
+func releaseDir(t testing.TB) string {
 	t.Helper()
 	if _, err := runIn(sourceRoot, "git", "cat-file", "-e", releaseCommit+"^{commit}"); err != nil {
 		t.Skipf("release %s cannot be built: this is a source archive or a shallow clone without that commit", releaseCommit)
@@ -60,6 +60,19 @@ func releaseDir(t *testing.T) string {
 
 func releaseCommand(dir string, flags ...string) *exec.Cmd {
 	return exec.CommandContext(context.Background(), filepath.Join(dir, "freshet"), append([]string{"run", "-until-stdin-ends"}, flags...)...)
+}
+
+// useRelease makes the relay start from the binary in dir.
+func (r *chaosRelay) useRelease(dir string) {
+	r.launch = func() (execution, error) {
+		cmd := releaseCommand(dir, r.args...)
+		cmd.Stderr = r.output
+		process, err := child.Start(cmd)
+		if err != nil {
+			return nil, err
+		}
+		return process, nil
+	}
 }
 
 func TestReleaseAPI(t *testing.T) {
@@ -82,23 +95,12 @@ func TestReleaseRollingUpgrade(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	useRelease := func(r *chaosRelay) {
-		r.launch = func() (execution, error) {
-			cmd := releaseCommand(release, r.args...)
-			cmd.Stderr = r.output
-			process, err := child.Start(cmd)
-			if err != nil {
-				return nil, err
-			}
-			return process, nil
-		}
-	}
 	var relays []*chaosRelay
 	for i := range 3 {
 		r := newChaosRelay(t, fmt.Sprint("r", i+1), [4]string(addresses[4*i:]), []string{addresses[2], addresses[6], addresses[10]})
 		r.keepHistory()
 		r.args = append(r.args, "-set", "cluster.expect=3")
-		useRelease(r)
+		r.useRelease(release)
 		relays = append(relays, r)
 	}
 	startAll(t, relays)
@@ -125,7 +127,7 @@ func TestReleaseRollingUpgrade(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r.launch = nil; slices.Contains(step.outdated, r.name) {
-			useRelease(r)
+			r.useRelease(release)
 		}
 		startAll(t, []*chaosRelay{r})
 		eventually(t, fmt.Sprint("the outdated relays are ", step.outdated, " and all settings agree"), func() (string, bool) {
