@@ -243,30 +243,12 @@ func (l *Log) evictedRecords(upTo uint64) []Record {
 // addRecords adds those records of another log that this one lacks.
 func (l *Log) addRecords(old []Record) {
 	for _, x := range old {
-		switch x.renewed = false; x.Kind {
-		case Highest:
+		if x.renewed = false; x.Kind == Highest {
 			l.raiseHighest(x)
 			continue
-		case Item:
-			known := false
-			for _, list := range [...]*records{l.items, l.past} {
-				for o := range list.matches(&x.Key, 0) {
-					known = known || o.At == x.At
-				}
-			}
-			if known {
-				continue
-			}
-		default:
-			first, last := uint64(0), uint64(0)
-			if x.Kind == Run {
-				first, last = x.Value, x.Value+uint64(x.Count)-1
-			}
-			if at, found := l.findPublication(&x.Key, first); found != nil && at == x.At {
-				if at, found = l.findPublication(&x.Key, last); found != nil && at.Seq == x.last() && at.Epoch == x.At.Epoch {
-					continue
-				}
-			}
+		}
+		if l.hasRecord(&x, x.At.Seq) && l.hasRecord(&x, x.last()) {
+			continue
 		}
 		if newest := l.runs.newest(); x.Kind != Item && l.has(x.At) && x.last() <= l.base && (newest == nil || newest.last() < x.At.Seq) {
 			l.runs = l.runs.push(x)
@@ -274,6 +256,19 @@ func (l *Log) addRecords(old []Record) {
 			l.addPast(x)
 		}
 	}
+}
+
+// hasRecord reports whether the log knows what x says of the event at seq. The same publication can
+// have other records, for its positions on other branches.
+func (l *Log) hasRecord(x *Record, seq uint64) bool {
+	for _, list := range [...]*records{l.runs, l.items, l.past} {
+		for o := range list.matches(&x.Key, x.block()) {
+			if o.Kind == x.Kind && o.At.Epoch == x.At.Epoch && o.At.Seq <= seq && seq <= o.last() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // find returns the number of the record that covers the event at seq, or else of the first later one. The list must be in the order of

@@ -110,3 +110,27 @@ func TestCopyWithoutAnUncommittedEvent(t *testing.T) {
 		}
 	}
 }
+
+// A merged event has a record for each of its positions. If a copy added one of them again, they would
+// multiply with each change of the standby, until a copy takes longer than its timeout.
+func TestCopiesDoNotMultiplyRecords(t *testing.T) {
+	s := newScenario(t, "ab", smallRing)
+	s.publish("a", ".")
+	s.split("a", "b")
+	s.publish("a", "x#both"+evictAll)
+	s.publish("b", "x#both"+evictAll)
+	s.split("ab")
+	a, b := s.log("a"), s.log("b")
+	exchange := func() int {
+		a.addRecords(b.evictedRecords(b.head()))
+		b.addRecords(a.evictedRecords(a.head()))
+		return a.past.len() + b.past.len()
+	}
+	want := exchange()
+	for range 5 {
+		exchange()
+	}
+	if got := exchange(); got != want {
+		t.Errorf("%d records after more copies, want %d", got, want)
+	}
+}
