@@ -83,6 +83,23 @@ func TestInstallFromGit(t *testing.T) {
 	}
 }
 
+// checkLinks checks that a packaged manual has every file that it links to.
+func checkLinks(t *testing.T, root string) {
+	t.Helper()
+	link := regexp.MustCompile(`\]\(([\w./-]+)[#)]`)
+	for page := range strings.FieldsSeq(shell(t, root, `find README.md docs -name '*.md'`)) {
+		text, err := os.ReadFile(filepath.Join(root, page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
+			if _, err := os.Stat(filepath.Join(root, filepath.Dir(page), m[1])); err != nil {
+				t.Errorf("%s links to %s, which is not packaged", page, m[1])
+			}
+		}
+	}
+}
+
 func TestPackages(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"nfpm", "npm", "dpkg-deb"} {
@@ -99,6 +116,7 @@ func TestPackages(t *testing.T) {
 		if fixtures := regexp.MustCompile(`(?m)^.*(test|promtool|\.go$).*$`).FindAllString(files, -1); fixtures != nil {
 			t.Errorf("the archive has %q", fixtures)
 		}
+		checkLinks(t, filepath.Join(dir, "freshet"))
 		relayAnEvent(t, filepath.Join(dir, "freshet/freshet"))
 	})
 	t.Run("deb", func(t *testing.T) {
@@ -107,6 +125,7 @@ func TestPackages(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(dir, "root", start[2])); err != nil {
 			t.Error(err)
 		}
+		checkLinks(t, filepath.Join(dir, "root/usr/share/doc/freshet"))
 		relayAnEvent(t, filepath.Join(dir, "root", start[1]))
 	})
 	t.Run("npm", func(t *testing.T) {

@@ -10,7 +10,7 @@ contents:
   - {src: "${BINARY}", dst: /usr/bin/freshet, expand: true, file_info: {mode: 0755}}
   - {src: "${UNIT}", dst: /usr/lib/systemd/system/freshet.service, expand: true}
   - {src: deploy/systemd/freshet.yaml, dst: /etc/freshet/freshet.yaml, type: config|noreplace}
-  - {src: docs, dst: /usr/share/doc/freshet, type: tree}
+  - {src: "${MANUAL}", dst: /usr/share/doc/freshet, type: tree, expand: true}
 scripts:
   postinstall: deploy/dist/postinstall
   preremove: deploy/dist/preremove
