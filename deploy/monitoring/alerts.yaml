@@ -115,3 +115,11 @@ groups:
         annotations:
           summary: "The relays of {{ $labels.job }} disagree on topic rules or other shared settings"
           runbook: runbook.md#freshetsettingsdiffer
+
+      - alert: FreshetMirrorCutOff
+        expr: freshet_mirror_up == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The mirror {{ $labels.instance }} cannot pull from any upstream"
+          runbook: runbook.md#freshetmirrorcutoff

@@ -90,6 +90,14 @@ var allFaults = []fault{
 		s.member("other", one.URL("gossip"), "-set", "topics.rules=[{match: chat/*, age: 30d}]")
 		return []string{one.URL("admin")}
 	}},
+	{"freshet-cut-off", []string{"FreshetMirrorCutOff"}, func(s *scene) []string {
+		upstream := s.relay()
+		mirror := stage.Relay(s.t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "mirror.of="+upstream.URL("plain"))
+		if err := upstream.Kill(); err != nil {
+			s.t.Fatal(err)
+		}
+		return []string{mirror.URL("admin")}
+	}},
 	{"freshet-old", []string{"FreshetCertificateExpires"}, func(s *scene) []string {
 		pem := stage.Certificate(s.t, 72*time.Hour)
 		return []string{s.relay("-public", "127.0.0.1:0", "-set", "tls.cert="+pem, "-set", "tls.key="+pem).URL("admin")}
