@@ -18,7 +18,7 @@ func init() {
 		Name:    "bench",
 		Summary: "measure a relay under load",
 		Details: `Opens connections x streams, publishes events at a fixed rate, and checks that every subscriber gets
-every event once and in order. Prints deliveries a second and latencies; with -pid, also the relay's CPU for
+every event once and in order. Prints deliveries per second and latencies; with -pid, also the relay's CPU for
 each delivery and its memory for each subscriber.
 
   freshet bench                                                 # 100 subscribers over HTTP/1.1
@@ -29,7 +29,7 @@ each delivery and its memory for each subscriber.
 From another machine, and over HTTP/3, all of the load comes from one address. For that, start the relay with
 -set limits.address_share=1.
 
--suite starts relays of its own, and prints what freshet must reach and what it reaches. -cluster starts a
+-suite starts relays of its own, and prints each result beside its target. -cluster starts a
 cluster of three relays. It prints how long a subscriber waits for the next event when a relay is killed or
 paused, and how long publishers wait for an acknowledgement.`,
 		Define: defineBench,
@@ -55,15 +55,15 @@ func defineBench(flags *flag.FlagSet) cli.Action {
 	flags.BoolVar(&load.Pair, "pair", false, "compress every other stream, and compare the two kinds")
 	flags.IntVar(&load.ServerPID, "pid", 0, "report CPU and memory of the relay with this process `ID`")
 	flags.StringVar(&load.AdminURL, "admin-url", "", "report the heap of the relay with its admin listener at this `URL`")
-	flags.BoolVar(&load.Insecure, "insecure", false, "accept any certificate")
+	flags.BoolVar(&load.Insecure, "insecure", false, "skip certificate verification")
 	flags.BoolFunc("h3", "the same as -proto h3", func(string) error {
 		load.Protocol = "h3"
 		return nil
 	})
 	asJSON := flags.Bool("json", false, "print the result as JSON")
-	suite := flags.Bool("suite", false, "start relays, and print what freshet must reach and what it reaches")
-	cluster := flags.Bool("cluster", false, "start a cluster, let relays fail, and print how long subscribers wait")
-	rounds := flags.Int("rounds", 20, "with -cluster: let relays fail `N` times in each way")
+	suite := flags.Bool("suite", false, "start relays, and print each result beside its target")
+	cluster := flags.Bool("cluster", false, "start a cluster, inject faults, and print failover times")
+	rounds := flags.Int("rounds", 20, "with -cluster: inject each fault `N` times")
 	filter := flags.String("case", "", "with -suite: measure only the cases whose name contains `TEXT`")
 	plainHTTP3 := flags.Bool("plain-http3", false, "used by -suite: run the server that HTTP/3 is compared with")
 	return cli.WithoutArguments(func(ctx context.Context, t *cli.Terminal) error {

@@ -39,7 +39,7 @@ as escapes such as \u001b; a pipe or a file gets them unchanged.
 
 func defineTail(flags *flag.FlagSet) cli.Action {
 	relay := cli.DefineRelay(flags)
-	from := flags.String("from", "", "where to begin: `live` (the default), state, oldest, start, -N for the last N, an age like -5m, or a time like 2026-11-21T15:00:00Z")
+	from := flags.String("from", "", "`WHERE` to begin: live (the default), state, oldest, start, -N for the last N, an age like -5m, or a time like 2026-11-21T15:00:00Z")
 	after := flags.String("after", "", "begin after the event with this `ID`")
 	query := url.Values{}
 	flags.Func("keys", "only events with these `KEYS`, comma-separated; a trailing * makes a prefix", func(list string) error {

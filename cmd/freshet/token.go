@@ -53,7 +53,7 @@ type tokenFlags struct {
 func defineToken(flags *flag.FlagSet) cli.Action {
 	f := &tokenFlags{config: cli.Config(flags), valid: time.Hour}
 	flags.Var((*cli.Repeated)(&f.token.Read), "read", "allow reading this `TOPIC`, or scores/* for all below scores; repeatable")
-	flags.Var((*cli.Repeated)(&f.token.Publish), "publish", "allow publishing to this `TOPIC`, likewise")
+	flags.Var((*cli.Repeated)(&f.token.Publish), "publish", "allow publishing to this `TOPIC`, or scores/* for all below scores; repeatable")
 	flags.StringVar(&f.token.Subject, "subject", "", "the `USER` who has the token; \"freshet revoke -subject\" revokes all of a user's tokens")
 	flags.Func("for", "how long it is valid, `TIME`: 90s, 8h, 30d (default 1h)", func(text string) (err error) {
 		f.valid, err = config.ParseDuration(text)

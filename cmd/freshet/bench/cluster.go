@@ -55,7 +55,7 @@ func (c Cluster) Run(ctx context.Context) error {
 	c.Rounds, c.Posts = cmp.Or(c.Rounds, 20), cmp.Or(c.Posts, 3000)
 	table := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	defer table.Flush()
-	fmt.Fprintln(table, "cluster of three relays on loopback\tmeasured\tmust reach\t")
+	fmt.Fprintln(table, "cluster of three relays on loopback\tmeasured\ttarget\t")
 	gossip, err := child.FreeAddresses(3)
 	if err != nil {
 		return err

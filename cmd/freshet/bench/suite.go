@@ -49,7 +49,7 @@ func (s Suite) Run(ctx context.Context) error {
 	s.found = make(map[string]*Result)
 	table := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
 	defer table.Flush()
-	fmt.Fprintln(table, "case\tmeasured\tmust reach\t")
+	fmt.Fprintln(table, "case\tmeasured\ttarget\t")
 	var failed []error
 	for _, c := range suiteCases {
 		if !strings.Contains(c.name, s.Filter) {

@@ -51,7 +51,7 @@ tls:
   acme:                       # automatic certificates, for a single relay or a mirror
     domains: []               # port 443 of each must reach listen.public. Setting this accepts the CA's
                               # terms of service; []: off
-    dir: ""                   # a persistent folder for the account key and the certificates; required
+    dir: ""                   # a persistent directory for the account key and the certificates; required
                               # with domains
     email: ""                 # contact address of the account
     url: https://acme-v02.api.letsencrypt.org/directory # the CA's directory
@@ -179,7 +179,7 @@ mirror:                       # a read-only relay outside the cluster, which pul
                               # among them
   token: ""                   # a read token, for private topics and revocations; used only with
                               # access.keys, ask or secret
-  ca: ""                      # PEM file with an authority to trust besides the system's
+  ca: ""                      # PEM file with a CA to trust besides the system's
   max_pulls: 10000            # topics that are pulled at once
 
 heartbeat: 15s                # keep-alive interval of idle streams
@@ -203,9 +203,9 @@ log:
 # In a cluster one relay pulls a feed for all. Configure the same feeds on every relay that can own topics.
 feeds: []
 #feeds:
-#  - name: scores                       # in logs, and among the relays of a cluster; unset: its topic or prefix, and a hash of
-#                                       # its URLs if several have the same. That changes the first one's name, and it starts
-#                                       # over: so give the second a name
+#  - name: scores                       # identifies the feed in logs and in a cluster; unset: its topic or prefix. Name a
+#                                       # second feed with the same one: otherwise both names get a hash of their URLs,
+#                                       # and the first feed starts over
 #    url: https://origin.example/scores # or a list of URLs that serve the same ids, tried in turn
 #    topic: scores/all                  # all its events go here
 #    http3: false                       # true: speak HTTP/3 with the origin; its URLs must be https
@@ -224,9 +224,9 @@ feeds: []
 #    key: ""                            # and its private key
 #  - url: https://origin.example/all
 #    prefix: tickers/                   # each event names its topic, which begins with this
-#  - url: nats://nats.example:4222/SCORES # a stream of JetStream, or a list of servers that have it; tls:// insists on TLS
+#  - url: nats://nats.example:4222/SCORES # a stream of JetStream, or a list of servers that have it; tls:// requires TLS
 #    prefix: scores/                    # a record's subject names its topic: scores.match-42 is scores/match-42
-#    user: relay                        # the login: user and password,
+#    user: relay                        # credentials: user and password,
 #    password: ${NATS_PASSWORD}
 #    token: ""                          # or a token,
 #    creds: ""                          # or a credentials file. ca, cert, key and retry are as above

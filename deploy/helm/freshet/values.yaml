@@ -52,7 +52,8 @@ autoscaling:
   max: 12
   viewers: 10000
 
-# Who may reach the relays' metrics and health, as peers of a NetworkPolicy. The default is every pod of the cluster.
+# Who may reach the admin listener, as peers of a NetworkPolicy. The default is every pod of the cluster.
+# Besides metrics and health it serves revocation, reload and profiles: narrow this, or set listen.admin_token.
 networkPolicy:
   enabled: true
   metricsFrom: [{namespaceSelector: {}}]
