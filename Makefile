@@ -14,6 +14,8 @@ PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 # Concurrent packages whose tests are quick under the race detector.
 QUICK := ./relay/access ./relay/audience ./relay/clients ./relay/push ./relay/topic ./relay/mirror ./relay/internal/... ./cluster/history ./cmd/freshet/feeds
+# Tests of memory bounds among them, which take minutes there.
+BULK  := TestTopicsAreBounded|TestGzipMemoryPerSubscriber
 
 APIDIFF     := golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
@@ -66,6 +68,10 @@ docs: ## regenerate the CLI and configuration references
 run: build ## run the demo: three relays, live matches and tickers, and a page (ARGS="..." passes flags)
 	@$(BIN)/freshet demo -relays 3 $(ARGS)
 
+# With the settings of "build", so that each package is compiled once.
+tools test lint: export CGO_ENABLED := 0
+tools test lint: export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+
 .PHONY: test
 test: tools build ## run every test, with what they need installed first
 	go test -timeout $(TIMEOUT) ./...
@@ -77,7 +83,7 @@ race: tools ## run every test under the race detector
 
 .PHONY: quickrace
 quickrace: tools ## run the quick concurrent packages under the race detector
-	RAPID_CHECKS=5 go test -race -timeout $(TIMEOUT) $(QUICK)
+	RAPID_CHECKS=5 go test -race -timeout $(TIMEOUT) -skip '$(BULK)' $(QUICK)
 	go test -race -run 'OneWriter|Watch|While|During|MadeOnce' ./ringbuf
 
 .PHONY: bench
