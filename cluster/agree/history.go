@@ -123,7 +123,7 @@ func (r *Relay) Restore(now time.Time, p Page) {
 	if c.Common == 0 || c.Common != t.log.head() { // the page is the whole log, or follows a hole that was not bridged
 		t.log = newLog(&t.rule.Limits)
 	}
-	r.receive(t, c)
+	r.applyCopy(t, c)
 	r.reveal(t, t.log.head())
 	t.log.repeat(p.Evicted)
 	r.memory.restoring = true

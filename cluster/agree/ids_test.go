@@ -127,3 +127,18 @@ func TestRestartedStandbyCausesNoGap(t *testing.T) {
 	s.relays["b"].Open(s.now, s.topic, false)
 	s.want("at the restarted relay", s.resume("b", "y"), "3#z")
 }
+
+// A relay's disk ends where the next owner began. That owner had the whole log, so nothing was lost.
+func TestRestartAtAChangeOfOwnerGetsNoGap(t *testing.T) {
+	s := newScenario(t, "abc", smallRing)
+	s.pull("a", 1, "1#x")
+	s.disks["a"].flush(s.relays["a"])
+	s.split("a", "bc")
+	s.publish("b", "published")
+	s.pull("b", 2, "2#y 3#z")
+	r := New(Config{Name: "a", Nonce: 99, Rules: &ringbuf.Rules{Default: s.rule}}) // not by start: alone, it would begin an epoch
+	s.disks["a"].restore(r, s.now)
+	s.relays["a"] = r
+	s.split("abc")
+	s.want("after the restart", s.resume("a", "y"), "3#z")
+}

@@ -62,6 +62,18 @@ func (l *Log) noteVanished(from ...Position) {
 	}
 }
 
+// retractVanished drops the suspected losses at which a peer's log goes on with another epoch. A
+// restart cannot tell a crash from a handover. If that epoch began after a loss, the peer's notes say so.
+func (l *Log) retractVanished(peer Lineage) {
+	if len(l.rare.vanishedFrom()) == 0 {
+		return
+	}
+	l.rare.vanished = slices.DeleteFunc(slices.Clone(l.rare.vanished), func(p Position) bool {
+		i := peer.find(p.Epoch)
+		return i >= 0 && i+1 < len(peer) && peer[i+1].First == p.Seq
+	})
+}
+
 // noteList is what a log learned after the entries it is about, for relays that copy the log.
 type noteList struct {
 	recent  []Note

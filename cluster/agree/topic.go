@@ -240,6 +240,12 @@ func (r *Relay) complete(t *topic) bool {
 // receive takes over a copy of another relay's log. If this log has events after the point up to which both agree, it has forked: they
 // are offered to the owner, and the copy is staged.
 func (r *Relay) receive(t *topic, c Copy) {
+	t.target().retractVanished(c.Lineage)
+	r.applyCopy(t, c)
+}
+
+// applyCopy is receive for a copy from a peer or from the history.
+func (r *Relay) applyCopy(t *topic, c Copy) {
 	l := t.target()
 	if l.head() > c.Common { // a fork; also what was not shown is offered
 		t.keepUnmerged(l, c.Common)
