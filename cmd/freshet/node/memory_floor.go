@@ -9,7 +9,7 @@ import (
 
 // minGarbage is how many bytes may be allocated between two collections, however small the heap.
 // At collectAt alone, a relay with a few MiB live would collect every few hundred requests.
-const minGarbage = 32 << 20
+const minGarbage = 8 << 20
 
 // gcPercent returns the GOGC value for so many bytes of live heap and stacks.
 func gcPercent(live uint64) int {
