@@ -31,7 +31,6 @@ func newHTTP1(e *Engine) (*http.Server, *inProcessListener) {
 			if r.ContentLength != 0 {
 				_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(unreadBody))
 			}
-			w.Header()["Date"] = []string{date()} // net/http would format it for each response
 			e.Handler.ServeHTTP(w, r)
 		}),
 		Protocols:         protocols,
