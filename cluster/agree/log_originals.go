@@ -47,7 +47,7 @@ func (r *rarities) originalsUpTo(seq uint64) []MergedValue {
 	return r.originals.list[:r.originals.index(seq+1)]
 }
 
-// newestOriginal returns the sequence of the last merged value up to an evicted one; 0 = none.
+// newestOriginal returns the sequence of the newest evicted merged value; 0 = none.
 func (r *rarities) newestOriginal(base uint64) (seq uint64) {
 	if r == nil {
 		return 0

@@ -244,7 +244,7 @@ func (r *Relay) receive(t *topic, c Copy) {
 	r.applyCopy(t, c)
 }
 
-// applyCopy is receive for a copy from a peer or from the history.
+// applyCopy is receive without retracting suspected losses, which a page of the history cannot refute.
 func (r *Relay) applyCopy(t *topic, c Copy) {
 	l := t.target()
 	if l.head() > c.Common { // a fork; also what was not shown is offered

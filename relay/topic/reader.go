@@ -88,7 +88,7 @@ func (r *reader) read(b *batch) readResult {
 	return result
 }
 
-// isIdle reports, at a fraction of its cost, that read would do nothing.
+// isIdle is a cheap check that read would do nothing.
 func (r *reader) isIdle() bool {
 	s := r.sub
 	return s != nil && s.isCurrent(s.topic.log.Load().number) && r.ring.Lag(s.cursor) == 0 && !s.isDeparting() &&

@@ -69,7 +69,7 @@ func (s *Subscriber) next(max int, sum *ringbuf.Sum) (p []byte, end bool) {
 	return p, end
 }
 
-// isCurrent reports whether nothing comes before the events of that revision of the log.
+// isCurrent reports whether the subscriber is in that revision, with no login check or source status due.
 func (s *Subscriber) isCurrent(revision uint16) bool {
 	return s.revision == revision && !s.loginIsDue() && !s.sourceHasChanged()
 }
