@@ -6,12 +6,30 @@ import (
 	"crypto/subtle"
 	"net/http"
 	"strings"
+	"time"
 )
 
-// operatorKey marks the context of a request that has presented Config.AdminToken.
+// operatorKey is the context key for the operatorLogin of a request that has presented Config.AdminToken.
 type operatorKey struct{}
 
 func isOperator(req *http.Request) bool { return req.Context().Value(operatorKey{}) != nil }
+
+// An operatorLogin is the topic.Login of a stream on the admin listener. It ends when a reload
+// changes the token.
+type operatorLogin struct {
+	relay *Relay
+	token string
+}
+
+func (l operatorLogin) Ends(now time.Time) (at, again time.Time) {
+	if l.relay.policy.Load().adminToken != l.token {
+		return time.Time{}, time.Time{}
+	}
+	// The token does not expire: each check extends the login.
+	return now.Add(24 * time.Hour), time.Time{}
+}
+
+func (operatorLogin) Release() {}
 
 // requireAdminToken passes on requests that have Config.AdminToken, or all if there is none.
 func (r *Relay) requireAdminToken(next http.Handler) http.Handler {
@@ -28,7 +46,7 @@ func (r *Relay) requireAdminToken(next http.Handler) http.Handler {
 			newProblem(http.StatusUnauthorized, "the bearer token is missing, or is not this relay's listen.admin_token").write(w)
 			return
 		}
-		next.ServeHTTP(w, req.WithContext(context.WithValue(req.Context(), operatorKey{}, true)))
+		next.ServeHTTP(w, req.WithContext(context.WithValue(req.Context(), operatorKey{}, operatorLogin{r, token})))
 	})
 }
 

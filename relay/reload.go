@@ -38,7 +38,9 @@ func (r *Relay) Reload(c Config) error {
 	if c.Topics.Rules == nil {
 		c.Limits.Memory = r.policy.Load().memory
 	}
-	r.policy.Store(newPolicy(&c))
+	if old := r.policy.Swap(newPolicy(&c)); old.adminToken != c.AdminToken {
+		r.topics.CheckLogins()
+	}
 	l := r.config.Limits
 	l.Connections, l.Subscribers, l.Publishes, l.AddressShare = c.Limits.Connections, c.Limits.Subscribers, c.Limits.Publishes, c.Limits.AddressShare
 	r.connections.Resize(l.Connections, l.AddressShare)

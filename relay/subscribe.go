@@ -56,8 +56,13 @@ func (a *arrival) beginStream() *refusal {
 		return nil
 	}
 	parts, sub := a.wanted.Parts, a.subscription
+	operator, _ := a.request.Context().Value(operatorKey{}).(topic.Login)
 	for i := range parts {
-		if grant := a.verdicts[i].Load().Grant; grant != nil && parts[i].Pending != nil {
+		if parts[i].Pending == nil {
+			continue
+		}
+		parts[i].Login = operator
+		if grant := a.verdicts[i].Load().Grant; grant != nil {
 			held := grant.Hold()
 			if held == nil {
 				return deferred(a.relay.tooManyLogins())
