@@ -48,4 +48,9 @@ func TestDemoWatchlist(t *testing.T) {
 	picture(t, ctx, "watchlist-stale")
 	await("the provider is restarted", `!provider.click()`)
 	await("the page is live again", `priced(8) && notice.hidden`)
+
+	if err := chromedp.Do(ctx, chromedp.EmulateViewport(400, 800)); err != nil {
+		t.Fatal(err)
+	}
+	await("the introduction fills a phone's width", `innerWidth == 400 && document.querySelector(".lead").offsetWidth > 280`)
 }
