@@ -6,8 +6,10 @@ image:
   tag: latest
   pullPolicy: IfNotPresent
 
-# The name of a Secret whose keys are variables of the relays. FRESHET_CLUSTER_KEY must be in it ("freshet key" prints one),
-# and FRESHET_PUBLISH_TOKENS, or nobody can publish.
+# The name of a Secret with the relays' environment variables. "freshet key" prints suitable values.
+#   FRESHET_CLUSTER_KEY          required
+#   FRESHET_PUBLISH_TOKENS       required for publishing
+#   FRESHET_LISTEN_ADMIN_TOKEN   recommended: see networkPolicy
 secret: freshet
 
 # freshet.yaml, as "freshet config" prints it. The chart sets the addresses, the certificate and how relays find one another.
@@ -15,15 +17,15 @@ secret: freshet
 # A change restarts the relays, one after another.
 config:
   drain: 30s        # the pods' grace period follows from these two
-  drain_delay: 10s  # so long load balancers may need to notice that a relay stops
+  drain_delay: 10s  # time for load balancers to notice that a relay is stopping
   log:
     format: json
 
 # The name of a Secret with tls.crt and tls.key. With it the relays speak TLS, HTTP/2 and HTTP/3 on port 443; without, HTTP on port 80.
 tls: ""
 
-# A disk for each relay, so that the relays know their topics again after all of them were stopped. It needs four times config.limits.memory, which
-# is 256MiB unless you set it. size: "" is for none: then relays can move to any zone, and a cluster that is stopped as a whole forgets.
+# A persistent volume per relay, so that topics survive a full restart. It needs four times config.limits.memory, which
+# is 256MiB unless you set it. size: "" disables it: relays can then move to any zone, and a full restart loses all topics.
 history:
   size: 2Gi
   storageClass: ""  # the default one
@@ -33,19 +35,19 @@ service:
   udp: auto         # true, false: the port for HTTP/3, with tls. auto: unless config.listen.http3 is off; an installed one stays
   annotations: {}
 
-# For a gateway that ends TLS before the relays. Name the gateway's network in config.listen.proxies.
+# For a gateway that terminates TLS. List the gateway's network in config.listen.proxies.
 httpRoute:
   enabled: false
   parentRefs: []    # [{name: public, namespace: gateways}]
   hostnames: []     # [events.example.com]
 
-# A core carries some 100,000 deliveries a second to viewers with a connection each. The limit of memory is what bounds viewers: see sizing.md.
+# A core carries some 100,000 deliveries a second to viewers with a connection each. The memory limit bounds the number of viewers: see sizing.md.
 resources:
   requests: {cpu: "1", memory: 2Gi}
   limits: {memory: 2Gi}
 
-# More relays when there are more viewers than this for each. Needs an adapter that serves Prometheus' metrics to Kubernetes.
-# A relay of 2 GiB lets in 14,700 connections unless you set config.limits.connections: see sizing.md. New relays get viewers from the others within some minutes.
+# Scales on viewers per relay. Needs an adapter that serves Prometheus' metrics to Kubernetes.
+# A relay of 2 GiB accepts 14,700 connections unless you set config.limits.connections: see sizing.md. New relays get viewers from the others within minutes.
 autoscaling:
   enabled: false
   min: 3
@@ -53,7 +55,8 @@ autoscaling:
   viewers: 10000
 
 # Who may reach the admin listener, as peers of a NetworkPolicy. The default is every pod of the cluster.
-# Besides metrics and health it serves revocation, reload and profiles: narrow this, or set listen.admin_token.
+# Besides metrics and health it serves revocation, reload and profiles: narrow this, or add
+# FRESHET_LISTEN_ADMIN_TOKEN to the Secret. Probes and scrapes need no token.
 networkPolicy:
   enabled: true
   metricsFrom: [{namespaceSelector: {}}]
