@@ -34,7 +34,7 @@ func (r *Relay) Admin() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		switch {
 		case !adminHost(req.Host, r.config.AdminHosts):
-			newProblem(http.StatusMisdirectedRequest, "the admin listener is not reached by the name %q: add it to listen.admin_hosts", clip(req.Host)).write(w)
+			newProblem(http.StatusMisdirectedRequest, "the admin listener does not accept the host name %q: add it to listen.admin_hosts", clip(req.Host)).write(w)
 		case r.cross.Check(req) != nil:
 			newProblem(http.StatusForbidden, "a page of another site may not change anything here").write(w)
 		default:

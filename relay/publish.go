@@ -92,7 +92,7 @@ func (r *Relay) publish(w http.ResponseWriter, req *http.Request) {
 func (r *Relay) tooManyPublishes() *Problem {
 	most := int64(r.admission.publishes.Most())
 	r.metrics.hits.add(limitPublishes)
-	p := overLimit(http.StatusServiceUnavailable, "limits.publishes", most, "%d publish requests are under way, no more at once", most)
+	p := overLimit(http.StatusServiceUnavailable, "limits.publishes", most, "%d publish requests are in progress, which is the limit", most)
 	p.after = time.Second
 	return p
 }
@@ -306,7 +306,7 @@ func cutShort(err error) *Problem {
 	}
 	var timeout interface{ Timeout() bool }
 	if errors.As(err, &timeout) && timeout.Timeout() {
-		return newProblem(http.StatusRequestTimeout, "the body did not come in time")
+		return newProblem(http.StatusRequestTimeout, "timed out reading the body")
 	}
 	return badField("data", "the body was cut short: %v", err)
 }
@@ -381,7 +381,7 @@ func (r *Relay) setRetryAfter(p *Problem) {
 
 // stoppingProblem returns the answer to a publisher while the relay drains.
 func stoppingProblem() *Problem {
-	return newProblem(http.StatusServiceUnavailable, "this relay is stopping; publish again, to another or in a while")
+	return newProblem(http.StatusServiceUnavailable, "this relay is stopping; retry later or at another relay")
 }
 
 // outcome returns the metric's label for a publish request with this problem.

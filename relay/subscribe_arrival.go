@@ -92,7 +92,7 @@ func (a *arrival) decideAccess(i int, credentials access.Credentials) {
 		}
 	}
 	timeUp := time.AfterFunc(accessTimeout, func() {
-		decide(access.Verdict{Answer: access.Later, Detail: "nobody has decided yet whether you may read the topic"})
+		decide(access.Verdict{Answer: access.Later, Detail: "the authorization request timed out"})
 	})
 	a.undo = append(a.undo, func() { timeUp.Stop() })
 	ask(decide)

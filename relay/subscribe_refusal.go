@@ -144,9 +144,9 @@ func (r *Relay) tooManySubscribers(over limit) *Problem {
 	most := int64(r.admission.subscribers.Most())
 	if over == limitAddressShare {
 		most = int64(r.admission.subscribers.Each())
-		return overLimit(http.StatusServiceUnavailable, "limits.address_share", most, "no more than %d subscribers are taken from one address", most)
+		return overLimit(http.StatusServiceUnavailable, "limits.address_share", most, "at most %d subscribers are allowed from one address", most)
 	}
-	return overLimit(http.StatusServiceUnavailable, "limits.subscribers", most, "this relay has %d subscribers and takes no more", most)
+	return overLimit(http.StatusServiceUnavailable, "limits.subscribers", most, "this relay has %d subscribers, which is the limit", most)
 }
 
 // tooManyTopics returns the answer to an error of topic.Set.Join.
@@ -158,13 +158,13 @@ func (r *Relay) tooManyTopics(err error) *Problem {
 	}
 	r.metrics.hits.add(limitTopics)
 	most := int64(r.config.Limits.Topics)
-	return overLimit(http.StatusServiceUnavailable, "limits.topics", most, "this relay knows %d topics already and takes no other", most)
+	return overLimit(http.StatusServiceUnavailable, "limits.topics", most, "this relay has %d topics, which is the limit", most)
 }
 
 func (r *Relay) tooManyLogins() *Problem {
 	r.metrics.hits.add(limitLogins)
 	most := int64(r.config.Limits.Logins)
-	return overLimit(http.StatusServiceUnavailable, "limits.logins", most, "the logins of open streams take %d bytes, and no more are taken", most)
+	return overLimit(http.StatusServiceUnavailable, "limits.logins", most, "the logins of open streams take %d bytes, which is the limit", most)
 }
 
 // tooManyFilters returns the response to topic.ErrFilters.

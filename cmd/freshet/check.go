@@ -17,8 +17,8 @@ var checkCommand = &cli.Command{
 	Args:    "FILE",
 	Summary: "validate a configuration file",
 	Details: `Prints every error in the file, with its line, and checks that the files it names can be
-read. Environment variables count as they do for "freshet run". Then it prints how many
-connections a relay that you start from here has room for.`,
+read. Environment variables apply as they do for "freshet run". Then it prints how many
+connections a relay can hold under the current resource limits.`,
 	Define: func(*flag.FlagSet) cli.Action {
 		return func(_ context.Context, t *cli.Terminal, args []string) error {
 			if len(args) != 1 {

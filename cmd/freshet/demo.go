@@ -45,8 +45,8 @@ With -relays the demo chooses where the relays listen and how they find one anot
 their addresses.`,
 	Define: func(flags *flag.FlagSet) cli.Action {
 		d := &demonstration{config: cli.RelayConfig(flags)}
-		flags.Uint64Var(&d.seed, "seed", demoSeed, "seed `N` of the show: the same seed plays the same matches and prices")
-		flags.Float64Var(&d.pace, "pace", 1, "play the show `X` times as fast")
+		flags.Uint64Var(&d.seed, "seed", demoSeed, "random seed `N`: the same seed produces the same matches and prices")
+		flags.Float64Var(&d.pace, "pace", 1, "run the simulation `X` times as fast")
 		flags.IntVar(&d.relays, "relays", 1, "run a cluster of `N` relays")
 		flags.Var(&d.hosts, "host", "serve the page under this host `NAME` too; repeatable")
 		return cli.WithoutArguments(d.run)

@@ -136,7 +136,7 @@ func TestDemoSurvivesItsOwner(t *testing.T) {
 		p := waitPage(t, ctx, "another took over", func(p clusterPage) bool {
 			return p.Takeover != nil && !p.Takeover.Waiting && strings.Contains(p.Text, "took over")
 		})
-		if p.Takeover.Owner == p.Takeover.Killed || p.Takeover.Owner == "" || !strings.Contains(p.Text, "Nothing missing, nothing doubled, all in order") {
+		if p.Takeover.Owner == p.Takeover.Killed || p.Takeover.Owner == "" || !strings.Contains(p.Text, "Nothing missing, nothing duplicated, all in order") {
 			t.Errorf("%+v: %s", p.Takeover, p.Text)
 		}
 		t.Log(p.Text)

@@ -11,7 +11,7 @@ var healthCommand = &cli.Command{
 	Name:    "health",
 	Summary: "check a relay's liveness or readiness",
 	Details: `Exits with 0 if the relay runs, otherwise with 1 and the reason. It is the health check for
-containers that have no program but freshet. With -ready, the relay must also be ready for
+containers without a shell or curl. With -ready, the relay must also be ready for
 subscribers: it has joined its cluster, and is not about to stop.`,
 	Define: func(flags *flag.FlagSet) cli.Action {
 		admin := cli.DefineAdmin(flags)

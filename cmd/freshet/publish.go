@@ -95,7 +95,7 @@ func (p *publication) run(ctx context.Context, t *cli.Terminal, args []string) e
 		return err
 	}
 	if t.Keyboard {
-		t.Say("type events, one a line; Ctrl-D ends")
+		t.Say("type events, one per line; Ctrl-D ends")
 	}
 	stream := publisher.Stream(topic)
 	stream.Acknowledged = func(_ uint64, id string) { fmt.Fprintln(t.Stdout, id) }

@@ -18,12 +18,13 @@ import (
 var reloadCommand = &cli.Command{
 	Name:    "reload",
 	Summary: "reload a relay's configuration",
-	Details: `Prints the keys that changed, and those that need a restart. Only streams whose token is not
-valid any more end. An invalid file changes nothing. SIGHUP does the same, and the relay logs the
+	Details: `Prints the keys that changed, and those that need a restart. Streams stay open unless their token
+is no longer valid. An invalid file changes nothing. SIGHUP does the same, and the relay logs the
 result.
 
-Reloadable settings: ` + strings.Join(node.Reloadable, ", ") + `;
-and certificate files are read again. The environment of the relay is that of its start.
+Certificate files are reloaded too; environment variables are not. Reloadable settings:
+
+  ` + strings.Join(node.Reloadable, "\n  ") + `
 
 ` + cli.AdminHelp,
 	Define: func(flags *flag.FlagSet) cli.Action {

@@ -19,11 +19,11 @@ or one token. Tokens issued later are valid if they have an "iat" claim.
 	freshet revoke -subject ada
 	freshet revoke -token "$TOKEN"
 
-A token is given as it is, or by its id, which "freshet token -show" prints. Tokens of
+Pass the token itself or its id, which "freshet token -show" prints. Tokens of
 publish.tokens can be revoked too. Relays remember a revocation for 30 days. If your tokens are
 valid for longer, or much shorter, say how long with -for. With history.dir, the revocation is
-on disk when the command returns. Without it, a relay or a cluster that is stopped as a whole
-forgets it: also remove the token from publish.tokens, or rotate the key.
+on disk when the command returns. Without it, a full restart of the relay or cluster
+loses it: also remove the token from publish.tokens, or rotate the key.
 
 ` + cli.AdminHelp,
 	Define: func(flags *flag.FlagSet) cli.Action {

@@ -27,7 +27,7 @@ var tailCommand = &cli.Command{
 	Details: `Prints each event on a line: its id, its type and its data, separated by tabs. Further lines of
 data are indented below. When the connection is lost, it reconnects as a browser does, with the
 last id it saw, and gets all events that the relay still has. If some are missing, it says so on
-standard error. It ends when all of its topics have ended.
+standard error. It exits when all of its topics have ended. Use -json to see keys and removals.
 
 With several topics, each line begins with the topic. On a terminal, control characters are shown
 as escapes such as \u001b; a pipe or a file gets them unchanged.

@@ -107,7 +107,7 @@ func (f *tokenFlags) run(_ context.Context, t *cli.Terminal, args []string) erro
 		return err
 	}
 	if f.link && !conf.Access.Query {
-		t.Say("the relay takes this link only with access.query on")
+		t.Say("the relay accepts this link only with access.query on")
 	}
 	_, err = fmt.Fprintln(t.Stdout, text)
 	return err
@@ -141,7 +141,7 @@ func showToken(w io.Writer, text string, conf *config.Config) error {
 	fact("may read", cmp.Or(strings.Join(c.Freshet.Read, ", "), "nothing"))
 	fact("may publish to", cmp.Or(strings.Join(c.Freshet.Publish, ", "), "nothing"))
 	if c.ExpiresAt == nil {
-		fact("expires", "never, so that no relay takes it")
+		fact("expires", "never, so no relay accepts it")
 	} else if left := time.Until(c.ExpiresAt.Time).Round(time.Second); left > 0 {
 		fact("expires", fmt.Sprintf("%s, in %v", c.ExpiresAt.UTC().Format(time.RFC3339), left))
 	} else {

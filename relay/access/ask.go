@@ -53,7 +53,7 @@ func (rs *rules) ask(key fingerprint, r *Request, answer func(Verdict)) {
 	// Clones, so that the question does not keep the whole request in memory.
 	q := &question{r.Topic, strings.Clone(r.cookie), strings.Clone(r.authorization)}
 	if !rs.asker.ask(key, q, r.Client, tell) {
-		v := no(Later, busy, "too many wait for the application's decision")
+		v := no(Later, busy, "too many authorization requests are pending")
 		v.Setting = "limits.questions"
 		tell(v)
 	}

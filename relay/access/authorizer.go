@@ -40,7 +40,7 @@ type Config struct {
 func (c Config) Weakness() string {
 	const least = 32 // RFC 7518, section 3.2
 	if n := len(c.Secret); n > 0 && n < least {
-		return fmt.Sprintf("access.secret has %d characters: whoever has a token can find it out by trying; take at least %d", n, least)
+		return fmt.Sprintf("access.secret has %d characters: it can be brute-forced from any token; use at least %d", n, least)
 	}
 	return ""
 }

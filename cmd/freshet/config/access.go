@@ -44,7 +44,7 @@ func (l *loader) checkAccess() {
 	// A setting without effect is a mistake, since somebody believes that it protects something.
 	signed := a.Secret != "" || a.Keys != ""
 	if len(a.Public) > 0 && !signed && a.Ask == "" {
-		l.complain("access.public", "goes with access.secret, access.keys or access.ask: without one of them everybody may read every topic")
+		l.complain("access.public", "requires access.secret, access.keys or access.ask: without one of them everybody may read every topic")
 	}
 	for _, k := range []struct {
 		key string
@@ -54,7 +54,7 @@ func (l *loader) checkAccess() {
 		{"access.claim", a.Claim != "" && a.Claim != "freshet"}, {"access.read", len(a.Read) > 0},
 	} {
 		if k.set && !signed {
-			l.complain(k.key, "is about tokens, which need access.secret or access.keys")
+			l.complain(k.key, "applies to tokens, which need access.secret or access.keys")
 		}
 	}
 }

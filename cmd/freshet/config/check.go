@@ -146,11 +146,11 @@ func (l *loader) checkTLS() {
 	case t.Key != "" && t.Cert == "":
 		l.complain("tls.key", "needs tls.cert too")
 	case t.SelfSigned.On && t.Cert != "":
-		l.complain("tls.self_signed", "goes without tls.cert and tls.key: there is one certificate")
+		l.complain("tls.self_signed", "cannot be combined with tls.cert and tls.key")
 	case l.config.Listen.Public != "" && !t.On():
 		l.complain("listen.public", "needs a certificate: set tls.cert and tls.key, or tls.self_signed")
 	case l.config.Listen.Public == "" && !decided && t.On():
-		l.complain("tls", "a certificate, and no listener to show it: set listen.public, like :8443, or to off")
+		l.complain("tls", "a certificate is set, but no TLS listener: set listen.public, like :8443, or to off")
 	}
 }
 

@@ -108,7 +108,7 @@ func (l *loader) checkCluster() {
 		}
 	}
 	if c.Expect > 1 && !c.On() {
-		l.complain("cluster.expect", fmt.Sprintf("is %d, and this relay is in no cluster: set cluster.join and cluster.key", c.Expect))
+		l.complain("cluster.expect", fmt.Sprintf("is %d, and this relay is not in a cluster: set cluster.join and cluster.key", c.Expect))
 	}
 	l.checkCopies()
 	l.checkClusterListen()

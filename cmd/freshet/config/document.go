@@ -43,7 +43,7 @@ func (d *document) read(text []byte) {
 			d.syntax(err, text)
 			return
 		}
-		d.at(&second, "", "a second document: a configuration is one")
+		d.at(&second, "", "a second document: only one is allowed")
 	}
 }
 

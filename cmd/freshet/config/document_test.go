@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const topicElsewhere = "{topic} may stand only in the path or the query, or subscribers would choose where the feed's credentials go"
+const topicElsewhere = "{topic} may appear only in the path or the query, or subscribers would choose where the feed's credentials go"
 
 // TestMistakes gives files and what is said about them, one line a mistake.
 func TestMistakes(t *testing.T) {
@@ -55,7 +55,7 @@ cors:
 		{"alias", "retry: &r 1s\nstall: *r\n", []string{`freshet.yaml:2: stall: must be one value, not an alias (*r): aliases are not read here`}},
 		{"not YAML", "a: b: c\n", []string{`freshet.yaml: not YAML: mapping values are not allowed in this context`}},
 		{"not YAML, with its line", "a: 1\n\tb: 2\n", []string{`freshet.yaml:2: not YAML: a tab is used for indentation: use spaces`}},
-		{"two documents", "retry: 1s\n---\nretry: 2s\n", []string{`freshet.yaml:2: a second document: a configuration is one`}},
+		{"two documents", "retry: 1s\n---\nretry: 2s\n", []string{`freshet.yaml:2: a second document: only one is allowed`}},
 		{"not a mapping", "hello\n", []string{`freshet.yaml:1: must be a mapping, KEY: VALUE a line, not "hello"`}},
 		{"variables", "publish:\n  tokens: [\"${NOBODY}\", \"a$$b\", \"${\"]\n", []string{
 			`freshet.yaml:2: publish.tokens[0]: the environment variable NOBODY is not set`,
@@ -69,13 +69,13 @@ cors:
 		}},
 		{"proxies", "listen:\n  proxies: [10.0.0.0/8, \"::1\", 10.1.2.3/8, proxy.example, \"fe80::1%eth0\"]\n", []string{
 			`freshet.yaml:2: listen.proxies[2]: "10.1.2.3/8" is an address with a length: write 10.0.0.0/8 for the network, or the address alone`,
-			`freshet.yaml:2: listen.proxies[3]: "proxy.example" is no address and no network: write it like 192.0.2.1, 10.0.0.0/8 or 2001:db8::/32`,
-			`freshet.yaml:2: listen.proxies[4]: "fe80::1%eth0" is no address and no network: write it like 192.0.2.1, 10.0.0.0/8 or 2001:db8::/32`,
+			`freshet.yaml:2: listen.proxies[3]: "proxy.example" is not an IP address or CIDR range: write it like 192.0.2.1, 10.0.0.0/8 or 2001:db8::/32`,
+			`freshet.yaml:2: listen.proxies[4]: "fe80::1%eth0" is not an IP address or CIDR range: write it like 192.0.2.1, 10.0.0.0/8 or 2001:db8::/32`,
 		}},
 		{"one address twice", "listen:\n  plain: :1\n  admin: :1\n", []string{`freshet.yaml:3: listen.admin: ":1" is the address of listen.plain already`}},
 		{"half a certificate", "tls:\n  cert: a.pem\n", []string{`freshet.yaml:2: tls.cert: needs tls.key too`}},
 		{"a certificate for nobody", "tls:\n  self_signed: true\n", []string{
-			`freshet.yaml:1: tls: a certificate, and no listener to show it: set listen.public, like :8443, or to off`,
+			`freshet.yaml:1: tls: a certificate is set, but no TLS listener: set listen.public, like :8443, or to off`,
 		}},
 		{"amounts", `
 topics: {events: 0, bytes: 1KiB, linger: 100d}
@@ -121,11 +121,11 @@ publish:
 			`freshet.yaml:1: access.public[0]: "news/" is not a pattern: want a topic, like scores/match-42, a prefix, like scores/*, or * for all topics`,
 			`freshet.yaml:1: access.audience: has a line break or another control character in it`,
 			`freshet.yaml:1: access.cookie: "a=b" is not the name of a cookie`,
-			`freshet.yaml:1: access.public: goes with access.secret, access.keys or access.ask: without one of them everybody may read every topic`,
-			`freshet.yaml:1: access.issuer: is about tokens, which need access.secret or access.keys`,
-			`freshet.yaml:1: access.audience: is about tokens, which need access.secret or access.keys`,
-			`freshet.yaml:1: access.cookie: is about tokens, which need access.secret or access.keys`,
-			`freshet.yaml:1: access.query: is about tokens, which need access.secret or access.keys`,
+			`freshet.yaml:1: access.public: requires access.secret, access.keys or access.ask: without one of them everybody may read every topic`,
+			`freshet.yaml:1: access.issuer: applies to tokens, which need access.secret or access.keys`,
+			`freshet.yaml:1: access.audience: applies to tokens, which need access.secret or access.keys`,
+			`freshet.yaml:1: access.cookie: applies to tokens, which need access.secret or access.keys`,
+			`freshet.yaml:1: access.query: applies to tokens, which need access.secret or access.keys`,
 		}},
 		{"an application without an address", "access: {ask: app.example, public: [a]}\n", []string{
 			`freshet.yaml:1: access.ask: "app.example" is not a URL of the form http(s)://HOST/PATH`,
@@ -162,7 +162,7 @@ feeds:
 			`freshet.yaml:3: feeds[0].topic: "../etc" has the segment ".."`,
 			`freshet.yaml:4: feeds[1]: needs topic, or prefix: where do its events go?`,
 			`freshet.yaml:4: feeds[1].name: "a" is the name of feeds[0] already`,
-			`freshet.yaml:5: feeds[2].prefix: goes without topic: either all events go to one topic, or each names its own`,
+			`freshet.yaml:5: feeds[2].prefix: cannot be combined with topic: either all events go to one topic, or each names its own`,
 			`freshet.yaml:6: feeds[3].prefix: "b" must end in a slash, or it would also let in "bx/y"`,
 			`freshet.yaml:7: feeds[4].template: "http://x/" has no {topic} in it`,
 			`freshet.yaml:8: feeds[5].url[0]: holds {topic}: call it template`,

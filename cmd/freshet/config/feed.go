@@ -78,15 +78,15 @@ func kindOf(address string) string {
 func (l *loader) checkFeed(path string, f *Feed) {
 	switch {
 	case f.Template != "" && f.Topic != "":
-		l.complain(path+".template", "goes without topic: the URL names it")
+		l.complain(path+".template", "cannot be combined with topic: the URL names it")
 	case f.Template != "" && len(f.URL) > 0:
-		l.complain(path+".template", "goes without url: it is the URL")
+		l.complain(path+".template", "cannot be combined with url: it is the URL")
 	case f.Template != "":
 		l.checkTemplate(path+".template", f)
 	case len(f.URL) == 0:
 		l.complain(path, "needs url, or template")
 	case f.Topic != "" && f.Prefix != "":
-		l.complain(path+".prefix", "goes without topic: either all events go to one topic, or each names its own")
+		l.complain(path+".prefix", "cannot be combined with topic: either all events go to one topic, or each names its own")
 	case f.Topic == "" && f.Prefix == "":
 		l.complain(path, "needs topic, or prefix: where do its events go?")
 	}
@@ -186,7 +186,7 @@ func (l *loader) checkTemplate(path string, f *Feed) {
 	case !namesTopic(f.Template) && !slices.ContainsFunc(f.Send, func(s Step) bool { return namesTopic(s.Text) }):
 		l.complain(path, fmt.Sprintf("%q has no {topic} in it", shown))
 	case err != nil && isWebURL(example), err == nil && namesTopic(u.Fragment):
-		l.complain(path, fmt.Sprintf("%q: {topic} may stand only in the path or the query, or subscribers would choose where the feed's credentials go", shown))
+		l.complain(path, fmt.Sprintf("%q: {topic} may appear only in the path or the query, or subscribers would choose where the feed's credentials go", shown))
 		return
 	}
 	if !isWebURL(f.Template) {

@@ -97,7 +97,7 @@ func (l *loader) checkProvider(path string, f *Feed) {
 	if f.Poll != 0 {
 		within(l, path+".poll", f.Poll, 10*time.Millisecond, 24*time.Hour)
 		if f.Format == "sse" || f.Snapshot != "" {
-			l.complain(path+".poll", "goes without snapshot and format: sse: each response is one JSON value with the whole state")
+			l.complain(path+".poll", "cannot be combined with snapshot or format: sse: each response is one JSON value with the whole state")
 		}
 	}
 	onlyData := f.Poll != 0 || f.Format == "json" || f.Kind() == WebSocket

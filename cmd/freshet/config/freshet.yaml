@@ -127,7 +127,7 @@ access:                       # authentication of readers; all topics are public
   keys: ""                    # public keys for JWTs: a PEM file, reloaded on change, or a JWKS URL
   issuer: ""                  # required "iss" claim; "": not checked
   audience: ""                # required "aud" claim; "": not checked
-  claim: freshet              # the claim that has a token's rights: a name such as
+  claim: freshet              # the claim with a token's permissions: a name such as
                               # https://example.com/relay, or a path such as app_metadata.relay
   read: []                    # topics that any valid token may read, also without that claim, like
                               # ["news/*", "users/{sub}/*"]. {sub} is the token's subject; one that is
@@ -155,7 +155,7 @@ cluster:                      # relays that share all topics; off until name, go
                               # container; links use the same HOST. "": the listen address
   expect: 0                   # relays, including itself, that a starting relay must see before it is
                               # ready and accepts publishes
-  join: []                    # seed addresses, HOST or HOST:PORT; a DNS name stands for all its
+  join: []                    # seed addresses, HOST or HOST:PORT; a DNS name expands to all its
                               # addresses
   key: []                     # shared key for gossip and links, from "freshet key". For rotation list
                               # two: the first is used, both are accepted. None: loopback only
@@ -180,7 +180,7 @@ mirror:                       # a read-only relay outside the cluster, which pul
   token: ""                   # a read token, for private topics and revocations; used only with
                               # access.keys, ask or secret
   ca: ""                      # PEM file with a CA to trust besides the system's
-  max_pulls: 10000            # topics that are pulled at once
+  max_pulls: 10000            # maximum topics pulled concurrently
 
 heartbeat: 15s                # keep-alive interval of idle streams
 stall: 30s                    # disconnect a subscriber that accepts no data for this long
@@ -199,21 +199,21 @@ log:
 
 # Feeds: origins to pull, by SSE, JSON streaming, polling, WebSocket, Redis or NATS. All events of a feed go to one
 # topic ("topic"); or each event names its topic, below a prefix ("prefix"); or there is a URL for each topic
-# ("template"), which is opened when somebody subscribes. On the command line: -feed URL=TOPIC, repeatable.
+# ("template"), which is opened on demand. On the command line: -feed URL=TOPIC, repeatable.
 # In a cluster one relay pulls a feed for all. Configure the same feeds on every relay that can own topics.
 feeds: []
 #feeds:
-#  - name: scores                       # identifies the feed in logs and in a cluster; unset: its topic or prefix. Name a
-#                                       # second feed with the same one: otherwise both names get a hash of their URLs,
-#                                       # and the first feed starts over
+#  - name: scores                       # identifies the feed in logs and in a cluster; unset: its topic or prefix.
+#                                       # Set it when you add a second feed for a topic or prefix. Otherwise both default
+#                                       # names get a URL hash appended, and the first feed loses its resume position
 #    url: https://origin.example/scores # or a list of URLs that serve the same ids, tried in turn
 #    topic: scores/all                  # all its events go here
-#    http3: false                       # true: speak HTTP/3 with the origin; its URLs must be https
-#    headers:                           # sent to this scheme, host and port only, whatever it redirects to
+#    http3: false                       # true: connect over HTTP/3; requires https URLs
+#    headers:                           # sent to this scheme, host and port only, even after a redirect
 #      Authorization: Bearer ${ORIGIN_TOKEN}
-#    retry: 2s                          # base of the backoff between attempts, unless the origin names one
+#    retry: 2s                          # initial reconnect backoff, unless the origin sends retry:
 #    idle_timeout: 45s                  # reconnect after this much silence
-#    max_event: 256KiB                  # a larger event is left out, with a gap. Raise limits.event_bytes with it
+#    max_event: 256KiB                  # a larger event is dropped, with a gap. Raise limits.event_bytes with it
 #    format: ""                         # sse, or json for a sequence of JSON values; unset: by the content type
 #    resume: ""                         # the query parameter for the last id; none: the origin never replays
 #    skip: []                           # event types that are dropped
@@ -224,28 +224,28 @@ feeds: []
 #    key: ""                            # and its private key
 #  - url: https://origin.example/all
 #    prefix: tickers/                   # each event names its topic, which begins with this
-#  - url: nats://nats.example:4222/SCORES # a stream of JetStream, or a list of servers that have it; tls:// requires TLS
+#  - url: nats://nats.example:4222/SCORES # a JetStream stream, or a list of servers that have it; tls:// requires TLS
 #    prefix: scores/                    # a record's subject names its topic: scores.match-42 is scores/match-42
 #    user: relay                        # credentials: user and password,
 #    password: ${NATS_PASSWORD}
 #    token: ""                          # or a token,
 #    creds: ""                          # or a credentials file. ca, cert, key and retry are as above
 #  - template: https://origin.example/live/{name} # in the path or the query: {topic}, or {name}, the topic without the prefix
-#    prefix: live/                      # only for topics that begin with this; unset: for all that no other feed has
+#    prefix: live/                      # only for topics that begin with this; unset: all topics without another feed
 #    max_pulls: 1000                    # concurrent pulls per relay; those without subscribers are closed first
 #    miss_for: 5s                       # negative cache: how long a missing topic is not requested again
 #    miss_rate: 50                      # sustained requests per second for missing topics
 #  - url: wss://provider.example/stocks
 #    send:                              # after each connect, in order
-#      - login ${ORIGIN_TOKEN}          # a text,
+#      - login ${ORIGIN_TOKEN}          # a message,
 #      - wait: welcome                  # part of a message to wait for,
-#      - {every: 10s, text: ping}       # or a text to repeat
+#      - {every: 10s, text: ping}       # or a message to repeat
 #    fail: {status: denied}             # {path: value} marks the provider's errors; "*": anything not empty
 #    each: data                         # path to a message's items; arrays are walked. Unset: the message
 #    topic: ["stocks/{sym}", stocks/all] # one or a list, with {path} into the item or {$.path} into the message
 #    event_key: "{sym}"                 # the event's key
 #    event: "{$.type}"                  # its type; unset: the SSE type
-#    max_message: 8MiB                  # a larger message is left out, with a gap; max_event limits its items
+#    max_message: 8MiB                  # a larger message is dropped, with a gap; max_event limits its items
 #  - url: https://provider.example/live
 #    poll: 15s                          # request this often; publish what changed, remove the keys that vanished
 #    topic: matches/live

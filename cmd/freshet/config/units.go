@@ -130,7 +130,7 @@ func parseNetwork(text string) (netip.Prefix, error) {
 	}
 	network, err := netip.ParsePrefix(text)
 	if err != nil {
-		return network, fmt.Errorf("%q is no address and no network: write it like 192.0.2.1, 10.0.0.0/8 or 2001:db8::/32", text)
+		return network, fmt.Errorf("%q is not an IP address or CIDR range: write it like 192.0.2.1, 10.0.0.0/8 or 2001:db8::/32", text)
 	}
 	if network != network.Masked() {
 		return network, fmt.Errorf("%q is an address with a length: write %s for the network, or the address alone", text, network.Masked())

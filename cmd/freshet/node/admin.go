@@ -36,7 +36,7 @@ func (n *Node) adminPages() http.Handler {
 	mux.HandleFunc("POST /revoke", func(w http.ResponseWriter, r *http.Request) { n.revocations.ServeHTTP(w, r) })
 	mux.HandleFunc("POST /reload", func(w http.ResponseWriter, r *http.Request) {
 		if n.reloader == nil {
-			writeProblem(w, http.StatusNotFound, "this relay has no configuration to read again")
+			writeProblem(w, http.StatusNotFound, "this relay has no configuration to reload")
 			return
 		}
 		n.reloader.ServeHTTP(w, r)
@@ -46,7 +46,7 @@ func (n *Node) adminPages() http.Handler {
 
 func (n *Node) serveCluster(w http.ResponseWriter, r *http.Request) {
 	if n.member.Alone {
-		writeProblem(w, http.StatusNotFound, "this relay is of no cluster; the section \"cluster\" of the configuration makes it a member of one")
+		writeProblem(w, http.StatusNotFound, "this relay is not in a cluster; configure the \"cluster\" section to join one")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), adminTimeout)
@@ -66,7 +66,7 @@ func (n *Node) serveTopic(w http.ResponseWriter, r *http.Request) {
 		writeProblem(w, http.StatusBadRequest, "topic: "+err.Error())
 		return
 	case n.member.Alone:
-		writeProblem(w, http.StatusNotFound, "this relay is of no cluster: it has all topics to itself")
+		writeProblem(w, http.StatusNotFound, "this relay is not in a cluster: it owns all of its topics")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), adminTimeout)

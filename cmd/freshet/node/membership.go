@@ -80,7 +80,7 @@ func (m *membership) explain(err error) error {
 }
 
 // errNotMember says that a relay is not ready, because it has left the cluster.
-var errNotMember = errors.New("it is no member of the cluster any more")
+var errNotMember = errors.New("it is no longer a cluster member")
 
 // ready implements relay.Config.Ready.
 func (m *membership) ready() error {

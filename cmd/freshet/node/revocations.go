@@ -130,7 +130,7 @@ func (v *revocations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	select {
 	case <-v.begun:
 	default:
-		writeProblem(w, http.StatusNotFound, "this relay takes no tokens: none of publish.tokens, access.secret and access.keys is set")
+		writeProblem(w, http.StatusNotFound, "this relay accepts no tokens: none of publish.tokens, access.secret and access.keys is set")
 		return
 	}
 	query := r.URL.Query()

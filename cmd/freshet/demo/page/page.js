@@ -377,20 +377,20 @@ function message() {
     }
     if (v.ok) {
       const took = v.took < 1 ? "under a millisecond" : `${milliseconds(v.took)} ms`;
-      return ["good", `${count(v.replayed, "event")} replayed. Nothing missing, nothing doubled, all in order.`,
+      return ["good", `${count(v.replayed, "event")} replayed. Nothing missing, nothing duplicated, all in order.`,
         `${away}, caught up in ${took}. Checked against the number of events that the origin sent.`];
     }
     if (v.declared + v.gaps.length && !v.missing && !v.doubled && !v.disordered) {
       return ["gap", `The relay no longer had ${count(v.declared, "event")}, and said so.`,
         `${away}. ${count(v.replayed, "event")} replayed after the gap (${v.gaps[0]?.reason ?? "unknown"}).`];
     }
-    return ["bad", `${v.missing} missing, ${v.doubled} doubled, ${v.disordered} out of order.`,
+    return ["bad", `${v.missing} missing, ${v.doubled} duplicated, ${v.disordered} out of order.`,
       `${away}, ${count(v.replayed, "event")} replayed. This is a bug. Please report it.`];
   }
   const received = all("received"), wrong = all("missing") + all("doubled") + all("disordered");
   if (!received) return ["wait", "Waiting for the first event", ""];
-  if (wrong) return ["bad", `${all("missing")} missing, ${all("doubled")} doubled, ${all("disordered")} out of order.`, "This is a bug. Please report it."];
-  return ["good", `${count(received, "event")} so far. Nothing missing, nothing doubled, all in order.`,
+  if (wrong) return ["bad", `${all("missing")} missing, ${all("doubled")} duplicated, ${all("disordered")} out of order.`, "This is a bug. Please report it."];
+  return ["good", `${count(received, "event")} so far. Nothing missing, nothing duplicated, all in order.`,
     "The origin numbers its events, and this page checks the numbers."];
 }
 

@@ -83,9 +83,9 @@ export class Relays {
     for (const key of Object.keys(now)) lost[key] = now[key] - t.countsBefore[key];
     const silence = `no price came for ${number.format(Math.round(t.silence))} ms`;
     if (lost.missing + lost.doubled + lost.disordered === 0) {
-      return ["good", `${t.killed} was killed, ${t.owner} took over, ${silence}. Nothing missing, nothing doubled, all in order.`];
+      return ["good", `${t.killed} was killed, ${t.owner} took over, ${silence}. Nothing missing, nothing duplicated, all in order.`];
     }
-    return ["bad", `${t.killed} was killed, ${t.owner} took over, ${silence}: ${lost.missing} missing, ${lost.doubled} doubled, ` +
+    return ["bad", `${t.killed} was killed, ${t.owner} took over, ${silence}: ${lost.missing} missing, ${lost.doubled} duplicated, ` +
       `${lost.disordered} out of order. This is a bug. Please report it.`];
   }
 
