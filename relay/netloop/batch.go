@@ -33,7 +33,10 @@ func (l *loop) serveQueued() {
 	b := &l.batch
 	for left := l.toServe.Len(); left > 0; left -= maxBatch {
 		b.collecting = left >= minBatch && b.available()
-		for range min(left, maxBatch) {
+		for i := range min(left, maxBatch) {
+			if i%warmed == 0 && left >= minBatch {
+				l.warmFirst(l.toServe.Peek(warmed))
+			}
 			c := l.toServe.Pop()
 			c.queued &^= toServe
 			c.serve(false)

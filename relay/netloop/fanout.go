@@ -61,3 +61,14 @@ func (l *loop) warm(next []*stream) int {
 	l.seen += seen // or the compiler would leave the reads out
 	return len(next)
 }
+
+// warmFirst is warm for the first marked stream of each connection. Most connections have only one.
+func (l *loop) warmFirst(conns []*conn) {
+	first := make([]*stream, 0, warmed)
+	for _, c := range conns {
+		if g := c.groups.First(); g != nil {
+			first = append(first, g.Upcoming()[0])
+		}
+	}
+	l.warm(first)
+}

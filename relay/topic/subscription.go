@@ -189,9 +189,24 @@ func (sub *Subscription) SSE(holder *clients.Holder, o SSEOptions) push.Body {
 
 // Stream is SSE for any wire format.
 func (sub *Subscription) Stream(holder *clients.Holder, encoder Encoder) *Stream {
-	s := &Stream{merge: merge{readers: make([]reader, len(sub.parts))}}
+	s := newStream(len(sub.parts))
 	sub.begin(s, holder, encoder)
 	return s
+}
+
+// newStream returns a Stream with room for its readers. With one topic, all that a delivery reads is
+// one allocation, which saves cache misses.
+func newStream(topics int) *Stream {
+	if topics > 1 {
+		return &Stream{merge: merge{readers: make([]reader, topics)}}
+	}
+	one := new(struct {
+		Stream
+		reader [1]reader
+		sub    Subscriber
+	})
+	one.readers, one.reader[0].sub = one.reader[:], &one.sub
+	return &one.Stream
 }
 
 func (sub *Subscription) begin(s *Stream, holder *clients.Holder, encoder Encoder) {
@@ -212,10 +227,12 @@ func (sub *Subscription) enter(m *merge, holder *clients.Holder, plain *Subscrib
 	for i, p := range sub.parts {
 		r := &m.readers[i]
 		if r.merged = len(sub.parts) > 1; p.Pending == nil {
-			r.last = []byte(sub.set.idAfterEnd(p.Topic, p.From))
+			r.sub, r.last = nil, []byte(sub.set.idAfterEnd(p.Topic, p.From))
 			continue
 		}
-		if r.sub = plain; plain == nil {
+		if plain != nil {
+			r.sub = plain
+		} else if r.sub == nil {
 			r.sub = new(Subscriber)
 		}
 		r.sub.topic, r.sub.holder, r.sub.rank = p.Pending.topic, holder, rank

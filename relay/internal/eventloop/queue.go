@@ -18,6 +18,9 @@ func (q *Queue[T]) Push(v T) {
 	q.items = append(q.items, v)
 }
 
+// Peek returns up to n items from the front, valid until the next Push or Pop.
+func (q *Queue[T]) Peek(n int) []T { return q.items[q.head:][:min(n, q.Len())] }
+
 func (q *Queue[T]) Pop() T {
 	var zero T
 	v := q.items[q.head]
