@@ -52,6 +52,9 @@ func (p *pull) begin(ctx context.Context, resumed bool) error {
 	p.resuming, p.overlap, p.replaced, p.misnamed = true, false, false, false
 	p.batch = batch{}
 	p.repeats.begin()
+	if err := p.resumeRemovals(ctx); err != nil {
+		return err
+	}
 	if !resumed && p.source.can.Poll == 0 && (len(p.topics.met) > 0 || p.others) {
 		// Nobody knows what the origin has sent in the meantime.
 		return p.gap(ctx, p.topic, hole{p.cursor, "", gapNoID})

@@ -26,6 +26,7 @@ type pull struct {
 	backoff backoff
 	cursor  string // the id to resume from
 	deliveryState
+	pendingRemovals
 	polls polls
 
 	health health
@@ -56,6 +57,7 @@ func (s *Source) newPull(topic string, urls []string, lastEventID string) *pull 
 	if s.Snapshot != "" || s.can.Poll > 0 {
 		p.unread = map[string]string{}
 	}
+	p.owed = Removals{}
 	p.health = health{source: s, topic: topic, log: p.log}
 	return p
 }

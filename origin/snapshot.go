@@ -47,6 +47,20 @@ func (p *pull) deliverSnapshot(ctx context.Context, first map[string]int, events
 	if err != nil {
 		return err
 	}
+	listed := map[string]map[uint64]bool{} // a key that only topics.keys displaces is not removed
+	for i := range events {
+		topic := p.address(&events[i])
+		if listed[topic] == nil {
+			listed[topic] = map[uint64]bool{}
+		}
+		listed[topic][hashKey(events[i].Key)] = true
+	}
+	for i, topic := range topics {
+		p.oweRemovals(topic, before[i], listed[topic])
+	}
+	if err := p.saveOwed(ctx); err != nil {
+		return err
+	}
 	for i := range events {
 		topic := p.address(&events[i])
 		at, ok := first[topic]
@@ -66,21 +80,11 @@ func (p *pull) deliverSnapshot(ctx context.Context, first map[string]int, events
 	if err := p.flush(ctx); err != nil {
 		return err
 	}
-	after, err := p.states(ctx, topics)
-	if err != nil {
+	if err := p.removeOwed(ctx, topics, before); err != nil {
 		return err
 	}
-	listed := map[[2]string]bool{} // a key that only topics.keys has displaced is not removed
-	for i := range events {
-		listed[[2]string{p.address(&events[i]), events[i].Key}] = true
+	for _, topic := range topics {
+		p.setOwed(topic, nil) // if keys are left, the snapshot was a repeat
 	}
-	for i, topic := range topics {
-		old, kept := before[i].values(), after[i].values()
-		for _, key := range slices.Sorted(maps.Keys(old)) {
-			if _, ok := kept[key]; !ok && key != "" && !listed[[2]string{topic, key}] {
-				p.add(topic, removal(old[key]))
-			}
-		}
-	}
-	return nil
+	return p.saveOwed(ctx)
 }

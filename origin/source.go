@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -130,6 +131,8 @@ type Source struct {
 
 	// Store is required for polling and for Snapshot.
 	Store Store
+	// Journal lets Run finish a Snapshot that an earlier Run has begun. It needs Store; can be nil.
+	Journal Journal
 	// Health is called with nil when a pull begins to work, and with the cause whenever it fails or
 	// stops. topic is "" for a feed of many topics. It must not block; can be nil.
 	Health func(topic string, err error)
@@ -178,6 +181,10 @@ func (s *Source) Run(ctx context.Context, from Place) error {
 	defer s.lag.end()
 	p := s.newPull(s.Topic, s.URLs, from.Cursor)
 	p.lag = &s.lag
+	if s.Journal != nil && s.Store != nil {
+		p.journal = s.Journal
+		maps.Copy(p.owed, s.Journal.Removals())
+	}
 	if from.Begun {
 		p.resumeEarlier()
 	}

@@ -38,6 +38,7 @@ type stage struct {
 	client *http.Client // of subscribers
 	log    *child.Transcript
 	node   *cluster.Node
+	feeds  *Feeds
 	counts *prometheus.Registry
 }
 
@@ -74,7 +75,7 @@ func newStage(t *testing.T, feedList string, origins http.RoundTripper, c relay.
 		source.Client = &http.Client{Transport: origins}
 	}
 	c.Upstream = f.Upstream()
-	s := &stage{t: t, counts: counts, log: log}
+	s := &stage{t: t, counts: counts, log: log, feeds: f}
 	n := cluster.New("alone", nil)
 	n.Alone, n.LogHandlers, n.Log = true, map[string]func(string, []agree.Entry){}, slog.New(slog.DiscardHandler)
 	n.Limits = agree.Limits{Events: cmp.Or(c.Topics.Events, conf.Topics.Events), Bytes: int(conf.Topics.Bytes), Age: conf.Topics.Age, Keys: conf.Topics.Keys}

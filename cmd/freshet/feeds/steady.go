@@ -24,7 +24,8 @@ import (
 // of the log pulls the feed. The log has two kinds of records. A new owner first writes a claim. When it reads its own
 // claim in the log, it has read all records of its predecessor. From then on it records its cursor, always after the
 // events up to there are committed. So a successor may ask the origin for some events again, but never skips any. The
-// owners of topics drop the events that they have.
+// owners of topics drop the events that they have. Around a snapshot, the cursor's record also carries the removals that
+// a successor would have to commit.
 //
 //	cluster.Node --charge, show--> steadyFeed --Run-----> origin.Source
 //	     ^                             |                        |
@@ -58,9 +59,13 @@ type steadyFeed struct {
 	previous uint64             // the epoch of the claim before it
 	place    origin.Place       // the newest place in the log
 	moved    *origin.Place      // the place of the pull; nil = it is recorded
+	removals origin.Removals    // the newest in the log
 	trimmed  uint64             // the log was trimmed up to this sequence
 
-	pull committer // for the newest epoch; owned by the goroutine of run
+	// For the newest epoch; owned by the goroutine of run.
+	pull    committer // of events
+	records committer // of the feed's log
+	reached origin.Place
 }
 
 // A steadyNode is the part of the cluster that a steadyFeed needs; *cluster.Node implements it.
@@ -76,6 +81,8 @@ type record struct {
 	Claim  uint64 `json:"claim,omitempty"`  // the epoch under which a relay begins to pull; then the other fields are empty
 	Cursor []byte `json:"cursor,omitempty"` // see origin.Place
 	Begun  bool   `json:"begun,omitempty"`
+
+	Removals origin.Removals `json:"removals,omitzero"` // nil = unchanged; empty = none are owed
 }
 
 const (
@@ -98,9 +105,12 @@ func newSteadyFeed(all *Feeds, n steadyNode, log string) *steadyFeed {
 
 // connect makes the feed the Sink of a source, and checks the source.
 func (f *steadyFeed) connect(source *origin.Source) error {
-	source.Sink, source.Log, source.Store = f, f, f.store
+	source.Sink, source.Log, source.Store, source.Journal = f, f, f.store, f
 	source.Health = func(_ string, err error) { f.outages.set(err == nil, scopesOf(source)...) }
-	source.Moved = func(p origin.Place) { f.change(func() { f.moved = &p }) }
+	source.Moved = func(p origin.Place) {
+		f.reached = p
+		f.change(func() { f.moved = &p })
+	}
 	return source.Check()
 }
 
@@ -174,11 +184,12 @@ func (f *steadyFeed) pullUnder(ctx context.Context, stop context.CancelFunc, epo
 	if !f.await(ctx, func() bool { return f.claim == epoch }) {
 		return
 	}
-	f.pull = records // a copy, with its own mark
+	f.pull, f.records = records, records // copies, each with its own mark
 	f.mu.Lock()
 	from, previous := f.place, f.previous
 	f.moved = nil
 	f.mu.Unlock()
+	f.reached = from
 	if previous != 0 && previous != last.Epoch {
 		f.metrics.takeovers.Inc()
 	}
@@ -256,6 +267,18 @@ func (f *steadyFeed) record(ctx context.Context, records *committer, r record) e
 	return err
 }
 
+// SaveRemovals implements origin.Journal. Every record but a claim counts as a place, so it has one.
+func (f *steadyFeed) SaveRemovals(ctx context.Context, r origin.Removals) error {
+	return f.record(ctx, &f.records, record{Cursor: []byte(f.reached.Cursor), Begun: f.reached.Begun, Removals: r})
+}
+
+// Removals implements origin.Journal.
+func (f *steadyFeed) Removals() origin.Removals {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.removals
+}
+
 // Holds implements origin.Log.
 func (f *steadyFeed) Holds(topic string, e sse.Event) bool { return f.pull.holds(topic, e) }
 
@@ -293,6 +316,9 @@ func (f *steadyFeed) show(entries []agree.Entry) {
 			var r record
 			if json.Unmarshal(e.Body, &r) != nil {
 				continue // a later version has written it
+			}
+			if r.Removals != nil {
+				f.removals = r.Removals
 			}
 			if r.Claim != 0 {
 				f.previous, f.claim = f.claim, r.Claim
