@@ -1,7 +1,9 @@
 package origin
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -35,6 +37,9 @@ type health struct {
 	opened     time.Time // of the connection
 	timer      *time.Timer
 	disconnect context.CancelCauseFunc
+
+	unmappedSince time.Time // of the first unmappable message since the last event
+	unmappable    error     // set after Source.UnmappedTimeout; it outlasts the connection
 }
 
 // connected is called for each new connection.
@@ -88,7 +93,41 @@ func (h *health) suspect(err error) {
 	h.after(h.source.IdleTimeout, func() { h.disconnect(err) })
 }
 
+// unmapped is called for a stream's message of which nothing could be mapped.
+func (h *health) unmapped(why error) {
+	timeout := h.source.UnmappedTimeout
+	if timeout == 0 {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.unmappedSince.IsZero() {
+		h.unmappedSince = time.Now()
+	}
+	if h.unmappable != nil || time.Since(h.unmappedSince) < timeout {
+		return
+	}
+	h.unmappable = fmt.Errorf("no message matched the mapping for unmapped_timeout (%v): %w", timeout, why)
+	if h.source.mayWarn() {
+		h.log.Warn("feed stopped matching its mapping", "error", h.source.describe(h.unmappable))
+	}
+	if !h.suspected { // otherwise it is down already, and its timer must keep running
+		h.set(h.unmappable)
+	}
+}
+
+// mapped is called for a message that yields events. Their commit ends an outage.
+func (h *health) mapped() {
+	if h.source.UnmappedTimeout == 0 {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.unmappedSince, h.unmappable = time.Time{}, nil
+}
+
 func (h *health) set(err error) {
+	err = cmp.Or(err, h.unmappable)
 	if h.timer != nil {
 		h.timer.Stop()
 	}

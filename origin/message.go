@@ -54,7 +54,9 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 		setting, bytes := s.messageLimit()
 		return p.lose(ctx, p.topic, fmt.Errorf("%w: it is larger than %s (%d bytes)", ErrMessageLimit, setting, bytes))
 	case m.Type == typeMalformed:
-		p.drop(droppedUnmapped, errors.New("the message is not JSON"))
+		err := errors.New("the message is not JSON")
+		p.drop(droppedUnmapped, err)
+		p.health.unmapped(err)
 		return nil
 	case m.Control():
 		return p.deliver(ctx, m)
@@ -78,12 +80,16 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 	for i := range events {
 		events[i].RepairUTF8()
 	}
+	if len(events) > 0 {
+		p.health.mapped()
+	}
 	switch {
 	case errors.Is(err, ErrMessageLimit):
 		return p.lose(ctx, p.topic, err)
 	case err != nil && s.can.Poll > 0:
 		return err
 	case err != nil:
+		p.health.unmapped(err)
 		return nil
 	case s.can.Poll > 0:
 		return p.reconcile(ctx, events)

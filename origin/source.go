@@ -108,6 +108,9 @@ type Source struct {
 	MaxRetry time.Duration
 	// A connection that brings nothing for IdleTimeout is closed, and the Source reconnects. 0 = 45 s.
 	IdleTimeout time.Duration
+	// A stream that has brought only unmappable messages for UnmappedTimeout is reported to Health as failed, until one
+	// yields an event. 0 = never, since they may be the heartbeats of a quiet origin.
+	UnmappedTimeout time.Duration
 	// MaxEvent is the largest event, in bytes. Larger ones are skipped, and leave a gap. 0 = 256 KiB.
 	MaxEvent int
 	// MaxMessage is the largest message for the Mapper, in bytes, and at least MaxEvent. 0 = 8 MiB.
@@ -309,7 +312,7 @@ func (s *Source) check() error {
 		value int64
 	}{
 		{"retry", int64(s.Retry)}, {"max_retry", int64(s.MaxRetry)}, {"idle_timeout", int64(s.IdleTimeout)},
-		{"max_message", int64(s.MaxMessage)},
+		{"max_message", int64(s.MaxMessage)}, {"unmapped_timeout", int64(s.UnmappedTimeout)},
 		{"max_event", int64(s.MaxEvent)}, {"max_pulls", int64(s.MaxPulls)}, {"miss_for", int64(s.MissFor)}, {"miss_rate", int64(s.MissRate)},
 	} {
 		if d.value < 0 {

@@ -211,6 +211,8 @@ type Feed struct {
 	Skip       []string          `key:"skip"`
 	Snapshot   string            `key:"snapshot"`
 	MaxMessage Bytes             `key:"max_message"` // before the mapping
+
+	UnmappedTimeout time.Duration `key:"unmapped_timeout"` // 0 = unmappable messages never make a stream count as down
 }
 
 // Default returns the configuration of a relay that was told nothing. The Reference has the values.

@@ -100,6 +100,12 @@ func (l *loader) checkProvider(path string, f *Feed) {
 			l.complain(path+".poll", "cannot be combined with snapshot or format: sse: each response is one JSON value with the whole state")
 		}
 	}
+	if f.UnmappedTimeout != 0 {
+		within(l, path+".unmapped_timeout", f.UnmappedTimeout, time.Second, 30*24*time.Hour)
+		if f.Poll != 0 || !f.HasMapping() {
+			l.complain(path+".unmapped_timeout", "is for streams with a mapping only; a poll that cannot be mapped fails at once")
+		}
+	}
 	onlyData := f.Poll != 0 || f.Format == "json" || f.Kind() == WebSocket
 	switch {
 	case f.Resume == "":

@@ -36,3 +36,33 @@ func TestUnmappablePollIsDownAndRedacted(t *testing.T) {
 		s.WantLogged("hunter22", false)
 	})
 }
+
+func TestStreamThatStopsMappingIsDown(t *testing.T) {
+	play(t, `feeds: [{url: "http://o/", topic: t, event_key: "{k}", skip: ping, unmapped_timeout: 1m}]`, func(s *stage) {
+		l, p := s.Listen("t", ""), s.origin.WantRequest("").Open()
+		sendFor := func(d time.Duration, message string) {
+			for range d / (10 * time.Second) {
+				p.Send(message + "\n\n")
+				time.Sleep(10 * time.Second)
+			}
+		}
+		sendFor(2*time.Minute, `data: [{"k":1},{"ack":1}]`)
+		sendFor(2*time.Minute, "event: ping\ndata: {}")
+		sendFor(time.Minute, `data: {"renamed":1}`)
+		l.WantSources()
+		sendFor(20*time.Second, `data: {"renamed":1}`)
+		l.WantSources("down")
+		s.WantLogged("unmapped_timeout", true)
+
+		p.Cut()
+		p = s.origin.WantRequest("").Open()
+		sendFor(2*time.Minute, ": a connection alone is no recovery")
+		l.WantSources()
+		sendFor(10*time.Second, `data: {"k":1}`)
+		l.WantSources(`"up"`)
+		sendFor(time.Minute, "data: not JSON")
+		l.WantSources()
+		sendFor(20*time.Second, "data: not JSON")
+		l.WantSources("down")
+	})
+}
