@@ -155,6 +155,7 @@ func (n *Node) carryOut(out agree.Output) {
 			n.warnOfLoss(d)
 		case agree.Merged:
 			if IsTopic(d.Topic) {
+				n.reportMerges(d.Topic, n.newestMatched(d))
 				n.Rings.LogMerged(d.Topic, d.Route)
 			}
 		case agree.Opened:

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math"
 	"strings"
 	"time"
 
@@ -31,12 +32,20 @@ type Rings interface {
 	LogForgotten(topic string)
 }
 
+// mergeObserver is an optional part of Rings.
+type mergeObserver interface {
+	// LogMergedUpTo says that the event at seq also stood on a lost branch. If that is known when the event becomes visible, the call
+	// precedes its LogGrew or LogReplaced.
+	LogMergedUpTo(topic string, seq uint64)
+}
+
 // IsTopic reports whether a log is a topic's. The cluster has other logs, too, whose names are KIND:NAME. Their entries go to
 // Node.LogHandlers, not to Rings.
 func IsTopic(log string) bool { return !strings.Contains(log, ":") }
 
 func (n *Node) show(d agree.Show) {
 	if IsTopic(d.Topic) {
+		n.reportMerges(d.Topic, newestMerged(d.Entries))
 		n.Rings.LogGrew(d.Topic, d.Log, growth(d.Entries))
 	} else {
 		n.handleLog(d.Topic, d.Entries)
@@ -45,10 +54,52 @@ func (n *Node) show(d agree.Show) {
 
 func (n *Node) replace(d agree.Replace) {
 	if IsTopic(d.Topic) {
+		n.reportMerges(d.Topic, newestMerged(d.Entries))
 		n.Rings.LogReplaced(d.Topic, d.Log, growth(d.Entries), d.Route)
 	} else {
 		n.handleLog(d.Topic, d.Entries)
 	}
+}
+
+func (n *Node) reportMerges(topic string, upTo uint64) {
+	if upTo == 0 {
+		return
+	}
+	if observer, ok := n.Rings.(mergeObserver); ok {
+		observer.LogMergedUpTo(topic, upTo)
+	}
+}
+
+// newestMerged returns the sequence of the last entry that also stood on a lost branch; 0 = none.
+func newestMerged(entries []agree.Entry) uint64 {
+	for i := len(entries) - 1; i >= 0; i-- {
+		if len(entries[i].Former) > 0 {
+			return entries[i].Seq
+		}
+	}
+	return 0
+}
+
+// newestMatched is newestMerged for entries that are visible already. A plain failover decides Merged, too, so it asks which entries a
+// reader of each whole epoch would skip.
+func (n *Node) newestMatched(d agree.Merged) (seq uint64) {
+	log, _ := n.relay.Describe(d.Topic)
+	if log.Oldest.Seq == 0 {
+		return 0
+	}
+	base := agree.Position{Epoch: log.Oldest.Epoch, Seq: log.Oldest.Seq - 1}
+	ask := func(epoch uint64) {
+		if skip := d.Route(ringbuf.Place{At: base, Lost: agree.Position{Epoch: epoch, Seq: math.MaxInt64}}).Skip; len(skip) > 0 {
+			seq = max(seq, skip[len(skip)-1])
+		}
+	}
+	for _, span := range log.Lineage {
+		ask(span.Epoch)
+	}
+	for _, branch := range log.Lost {
+		ask(branch.Epoch)
+	}
+	return seq
 }
 
 func (n *Node) handleLog(log string, entries []agree.Entry) {

@@ -113,6 +113,34 @@ func TestOutageOfAMinute(t *testing.T) {
 	})
 }
 
+// A merge that adds no event can still make ids ambiguous: both sides had them.
+func TestOutageAfterMerge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOrigin(t, smallLimits)
+		first := newMirror(t, "", []*site{o})
+		second := newMirror(t, "", []*site{first})
+		o.change("POST", "t?key=score&id=goal", "1:0")
+		o.change("POST", "t?key=cards&id=both", "red")
+		second.expect("t?from=state", "", 200, "1:0")
+		synctest.Wait()
+		o.relay.Topics().LogMergedUpTo("t", 2)
+		synctest.Wait()
+		expectNoGap := func(m *site, id string) {
+			t.Helper()
+			if text := m.expect("t?last_event_id="+id, "", 200); strings.Contains(text, "gap") {
+				t.Error(text)
+			}
+		}
+		expectNoGap(second, "both")
+		o.cut()
+		time.Sleep(time.Minute)
+		for _, m := range []*site{first, second} {
+			expectParts(t, m.watch("t?last_event_id=both", "")(), "freshet.gap", "freshet.state", "1:0", "red")
+			expectNoGap(m, o.relay.Topics().CompleteLog("t").Head().String())
+		}
+	})
+}
+
 // An upstream that is cut off from the cluster is left, and its older log is not copied.
 func TestFailoverAvoidsStaleUpstream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -89,6 +89,8 @@ func (r *replica) install(ring *ringbuf.Ring, status replication.Status, route f
 	}
 	r.ring, r.needsCopy, r.stateDropped = ring, false, false
 	ring.SetWindow(r.mirror.rules.Load().For(r.name).Window)
+	r.mergedUpTo = 0
+	r.noteMerges(status.MergedUpTo)
 	growth := ringbuf.Growth{Head: ring.Head().Seq, Commit: time.Now()}
 	if first {
 		topics.LogGrew(r.log, ring, growth)
@@ -143,11 +145,19 @@ func (r *replica) setStatus(status replication.Status) {
 	} else {
 		topics.SourceUp(reportedUpstream, r.name)
 	}
+	r.noteMerges(status.MergedUpTo)
 	if status.Merged {
 		topics.LogHasMerges(r.log)
 	}
 	if status.Ended {
 		r.end(false)
+	}
+}
+
+func (r *replica) noteMerges(upTo uint64) {
+	if upTo > r.mergedUpTo {
+		r.mergedUpTo = upTo
+		r.mirror.topics.LogMergedUpTo(r.log, upTo)
 	}
 }
 

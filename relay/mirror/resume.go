@@ -13,7 +13,8 @@ import (
 
 // A position in the replica's log is resolved here. Other ids are of events that are still on their
 // way, of a lost branch, or an origin's, which can stand for several places after a partition. The
-// upstream is asked about those. If it cannot be asked, the replica's log decides.
+// upstream is asked about those. If it cannot be asked, the replica's log decides, with a gap if
+// the id is not newer than the last merge.
 
 const (
 	lagAllowance  = 250 * time.Millisecond // for an event to arrive, before the upstream is asked
@@ -34,6 +35,8 @@ type resumeLimits struct {
 
 // resumes are the ids that a replica resolves.
 type resumes struct {
+	mergedUpTo uint64 // see replication.Status
+
 	waiters map[string][]func(ringbuf.Route)
 	recent  struct {
 		id    string
@@ -82,6 +85,7 @@ func (r *replica) route(id string, answer *replication.Route) (route ringbuf.Rou
 	at, known := r.ring.Locate(id)
 	if known {
 		route = routeAfter(r.ring, at.Seq())
+		route.Vanished = r.mergedUpTo > 0 && at.Seq() <= r.mergedUpTo
 	}
 	if answer == nil && r.recent.id == id && time.Since(r.recent.at) < routeLifetime {
 		answer = &r.recent.route

@@ -142,6 +142,7 @@ func (s *Set) LogForgotten(name string) {
 	t.loading = nil
 	t.trimmed = 0
 	t.visible.Store(0)
+	t.catchups.mergedUpTo.Store(0)
 	t.ended.Store(false) // if it has ended, LogEnded is called again for the next log
 	t.erased.Store(false)
 	t.end.cancel()

@@ -54,6 +54,7 @@ func (r *reader) hasSeen(e *ringbuf.Event) bool {
 type catchups struct {
 	atomic.Int32
 	linearAfter atomic.Uint64 // no event after this sequence was merged from a lost branch
+	mergedUpTo  atomic.Uint64 // see Set.LogMergedUpTo; unlike linearAfter, 0 unless there was a merge
 }
 
 func (cs *catchups) any() bool { return cs.Load() > 0 }

@@ -82,6 +82,15 @@ func (s *Set) LogHasMerges(name string) {
 	}
 }
 
+// LogMergedUpTo is called when the event at seq also stood on a lost branch. Mirrors are told, since
+// an origin's id up to there does not say which events its client has seen.
+func (s *Set) LogMergedUpTo(name string, seq uint64) {
+	if t := s.keep(name); seq > t.catchups.mergedUpTo.Load() {
+		t.catchups.mergedUpTo.Store(seq)
+		t.audience.wake()
+	}
+}
+
 func (r *reader) oweCopy() {
 	*r.replica = replicaProgress{copy: &copyProgress{oldest: r.ring.Oldest()}}
 	r.sub.cursor = ringbuf.Cursor{}
@@ -91,6 +100,7 @@ func (r *reader) oweCopy() {
 func (r *reader) readReplica(b *batch) readResult {
 	s, t, result := r.sub, r.sub.topic, readAgain
 	for result == readAgain {
+		announced := t.visible.Load() // before the status, which must cover the events that follow it
 		switch log := t.log.Load(); {
 		case r.ending != notEnding:
 			return readIdle
@@ -104,14 +114,14 @@ func (r *reader) readReplica(b *batch) readResult {
 		case s.loginIsDue():
 			r.checkLogin()
 		case r.replica.copy != nil && !t.erased.Load():
-			result = r.readCopy(b)
+			result = r.readCopy(b, announced)
 		case !r.offerStatus(b):
 			return readFull
 		case t.erased.Load(): // the stream ends once a status has said so
 		case s.cursor.Seq() < r.ring.Oldest().Seq():
 			r.oweCopy()
-		case r.ring.Lag(s.cursor) > 0:
-			result = r.readConsecutive(b)
+		case r.ring.Lag(s.cursor) > 0 && s.cursor.Seq() < announced:
+			result = r.readConsecutive(b, announced)
 		case t.set.drain.includes(s.rank):
 			r.ending = EndingDrain
 		default:
@@ -128,6 +138,8 @@ func (r *reader) replicaStatus() replication.Status {
 		Merged: t.catchups.linearAfter.Load() == math.MaxUint64,
 		Ended:  t.ended.Load() && r.ring.Lag(r.sub.cursor) == 0,
 		Erased: t.erased.Load(),
+
+		MergedUpTo: t.catchups.mergedUpTo.Load(),
 	}
 	if status.Limits.Age == 0 {
 		status.Limits.Age = t.rule().Age
@@ -157,9 +169,9 @@ func (r *reader) offerStatus(b *batch) bool {
 }
 
 // readConsecutive offers the events at the cursor, unless they are evicted.
-func (r *reader) readConsecutive(b *batch) readResult {
+func (r *reader) readConsecutive(b *batch, upTo uint64) readResult {
 	next := r.sub.cursor
-	events, _ := r.fetch(r.ring, nil, &next, r.ring.Latest(), b.events[:0])
+	events, _ := r.fetch(r.ring, nil, &next, ringbuf.CursorAfter(min(upTo, r.ring.Latest().Seq())), b.events[:0])
 	return r.offerAll(b, events, next)
 }
 
@@ -177,7 +189,7 @@ func (r *reader) offerAll(b *batch, events []ringbuf.Event, next ringbuf.Cursor)
 
 // readCopy offers the next part of a copy. Whenever the ring has evicted the events at the cursor,
 // the state stands in for them. So a copy pins no memory, and completes although the log moves.
-func (r *reader) readCopy(b *batch) readResult {
+func (r *reader) readCopy(b *batch, upTo uint64) readResult {
 	c, next := r.replica.copy, r.sub.cursor
 	switch oldest := r.ring.Oldest(); {
 	case !c.announced:
@@ -192,8 +204,8 @@ func (r *reader) readCopy(b *batch) readResult {
 		}
 		c.base = oldest
 		return r.offerAll(b, events, next)
-	case r.ring.Lag(next) > 0:
-		return r.readConsecutive(b)
+	case r.ring.Lag(next) > 0 && next.Seq() < upTo:
+		return r.readConsecutive(b, upTo)
 	default:
 		frame := replication.JSON(replication.KindCheckpoint, r.checkpoint(c.base))
 		if r.isStale() {

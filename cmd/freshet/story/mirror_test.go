@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -32,8 +33,10 @@ func startMirror(t *testing.T, of string) *program {
 }
 
 // statePage returns the status and the JSON of a topic's state, or an error's text.
-func statePage(relay, topic string) string {
-	res, err := http.Get(relay + "/events/" + topic + "?from=state&format=json")
+func statePage(relay, topic string) string { return jsonPage(relay, topic+"?from=state") }
+
+func jsonPage(relay, target string) string {
+	res, err := http.Get(relay + "/events/" + target + "&format=json")
 	if err != nil {
 		return err.Error()
 	}
@@ -176,6 +179,80 @@ func TestMirrorPartition(t *testing.T) {
 	s.owner("match")
 	awaitMore(40, posters...)
 	checkDeliveries(t, posters, watchers).log()
+}
+
+// Without an upstream, an origin's id from a partition gives a gap, and a later one does not. The
+// mirrors follow the winning side, the losing side, a relay that joined later, and a mirror.
+func TestCutOffMirrorAfterMerge(t *testing.T) {
+	t.Parallel()
+	relayCommand(t)
+	s := newClusterStage(t, 2)
+	publish := func(m *member, topic, id string) {
+		eventually(t, "the event is committed", func() (string, bool) {
+			res, err := http.Post(m.url+"/events/"+topic+"?id="+id, "text/plain", strings.NewReader(id))
+			if err != nil {
+				return err.Error(), false
+			}
+			res.Body.Close()
+			return res.Status, res.StatusCode/100 == 2
+		})
+	}
+	var mirrors []string
+	await := func(topic, id string) {
+		for _, at := range mirrors {
+			eventually(t, "the mirror has "+id, func() (string, bool) {
+				got := jsonPage(at, topic+"?from=oldest")
+				return got, strings.Contains(got, `"data":"`+id)
+			})
+		}
+	}
+	addMirror := func(of string) { mirrors = append(mirrors, startMirror(t, of).URL("plain")) }
+	addMirror(s.members[0].url)
+	addMirror(s.members[1].url)
+	addMirror(mirrors[0])
+	topics := []string{"match", "same", "calm"}
+	for _, topic := range topics {
+		publish(s.members[0], topic, "before")
+		await(topic, "before")
+	}
+	s.net.Partition(names(s.members[:1]), names(s.members[1:]))
+	sides := []string{"left", "right"}
+	for i, m := range s.members {
+		m.awaitMembers(1)
+		publish(m, "match", sides[i])
+		publish(m, "same", "both")
+	}
+	s.net.Heal()
+	await("match", "left")
+	await("match", "right")
+	addMirror(s.join("late").url)
+	s.awaitMembers(3)
+	for _, topic := range topics {
+		s.owner(topic)
+		for i, side := range sides { // a publish waits until its relay's branch is merged
+			publish(s.members[i], topic, "after-"+side)
+		}
+	}
+	for _, topic := range topics {
+		await(topic, "after-right")
+	}
+	for _, m := range s.members {
+		m.kill()
+	}
+	var viewers sync.WaitGroup
+	for n, at := range mirrors {
+		for target, gap := range map[string]bool{
+			"match?last_event_id=left": true, "match?last_event_id=right": true, "same?last_event_id=both": true,
+			"match?last_event_id=after-right": false, "calm?last_event_id=before": false,
+		} {
+			viewers.Go(func() {
+				if got := jsonPage(at, target); !strings.HasPrefix(got, "200") || strings.Contains(got, `"gap"`) != gap {
+					t.Errorf("mirror %d, %s: %s; want a gap: %t", n, target, got, gap)
+				}
+			})
+		}
+	}
+	viewers.Wait()
 }
 
 func TestMirrorConnections(t *testing.T) {

@@ -63,9 +63,11 @@ type Checkpoint struct {
 type Status struct {
 	Limits    ringbuf.Limits
 	DownSince int64 // of the topic's source, in Unix seconds; 0 = it is up
-	Merged    bool  // the log has events of a lost branch
+	Merged    bool  // the log may have events of a lost branch
 	Ended     bool  // set once all events were sent
 	Erased    bool
+
+	MergedUpTo uint64 `json:",omitempty"` // the newest event that also stood on a lost branch
 }
 
 // A Route says how a subscriber with an id continues in any log that contains Head.
