@@ -1,8 +1,11 @@
 package feeds
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"freshet/cmd/freshet/config"
 )
 
 func TestSilentOriginIsDownUntilAHeartbeat(t *testing.T) {
@@ -65,4 +68,13 @@ func TestStreamThatStopsMappingIsDown(t *testing.T) {
 		sendFor(20*time.Second, "data: not JSON")
 		l.WantSources("down")
 	})
+}
+
+func TestUnmappedTimeoutNeedsAMappedStream(t *testing.T) {
+	for _, settings := range []string{"unmapped_timeout: 1m", "unmapped_timeout: 1m, each: d, poll: 5s", "unmapped_timeout: 1ms, each: d"} {
+		_, err := config.Load(config.Layers{File: writeConfig(t, `feeds: [{url: "http://o/", topic: t, `+settings+"}]")})
+		if err == nil || !strings.Contains(err.Error(), "feeds[0].unmapped_timeout") {
+			t.Errorf("%s: %v", settings, err)
+		}
+	}
 }
