@@ -19,13 +19,19 @@ import (
 	"freshet/ringbuf"
 )
 
-// heap returns the bytes that are in use.
+// heap returns the bytes that are in use. Garbage made during a collection survives it, so heap
+// repeats while the timers of topics are firing.
 func heap() int {
-	runtime.GC()
-	runtime.GC() // what finalizers held
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc)
+	runtime.GC() // the next one frees what finalizers held
+	var before, after runtime.MemStats
+	for range 100 {
+		runtime.ReadMemStats(&before)
+		runtime.GC()
+		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc < 64<<10 {
+			break
+		}
+	}
+	return int(after.HeapAlloc)
 }
 
 // A hundred thousand topics are taken. One more that is published to takes the place of one that is idle.
