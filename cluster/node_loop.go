@@ -155,7 +155,7 @@ func (n *Node) carryOut(out agree.Output) {
 			n.warnOfLoss(d)
 		case agree.Merged:
 			if IsTopic(d.Topic) {
-				n.reportMerges(d.Topic, n.newestMatched(d))
+				n.reportMerges(d.Topic, n.relay.MergedUpTo(d.Topic))
 				n.Rings.LogMerged(d.Topic, d.Route)
 			}
 		case agree.Opened:

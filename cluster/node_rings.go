@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"math"
 	"strings"
 	"time"
 
@@ -78,28 +77,6 @@ func newestMerged(entries []agree.Entry) uint64 {
 		}
 	}
 	return 0
-}
-
-// newestMatched is newestMerged for entries that are visible already. A plain failover decides Merged, too, so it asks which entries a
-// reader of each whole epoch would skip.
-func (n *Node) newestMatched(d agree.Merged) (seq uint64) {
-	log, _ := n.relay.Describe(d.Topic)
-	if log.Oldest.Seq == 0 {
-		return 0
-	}
-	base := agree.Position{Epoch: log.Oldest.Epoch, Seq: log.Oldest.Seq - 1}
-	ask := func(epoch uint64) {
-		if skip := d.Route(ringbuf.Place{At: base, Lost: agree.Position{Epoch: epoch, Seq: math.MaxInt64}}).Skip; len(skip) > 0 {
-			seq = max(seq, skip[len(skip)-1])
-		}
-	}
-	for _, span := range log.Lineage {
-		ask(span.Epoch)
-	}
-	for _, branch := range log.Lost {
-		ask(branch.Epoch)
-	}
-	return seq
 }
 
 func (n *Node) handleLog(log string, entries []agree.Entry) {

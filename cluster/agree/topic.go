@@ -303,6 +303,15 @@ func (r *Relay) merged(t *topic, l *Log) {
 	}
 }
 
+// MergedUpTo returns the sequence of the topic's newest entry that also stood on a lost branch; 0 = none.
+func (r *Relay) MergedUpTo(name string) uint64 {
+	t := r.topics[name]
+	if t == nil || t.log.rare == nil || len(t.log.rare.placed) == 0 {
+		return 0
+	}
+	return t.log.rare.placed[len(t.log.rare.placed)-1].Seq
+}
+
 func (t *topic) stage(l *Log) {
 	t.staged = l
 	if t.placed == nil {
