@@ -16,7 +16,7 @@ import (
 )
 
 // AdminHelp is for the help pages of commands that have an Admin.
-const AdminHelp = `Connects to a relay's admin listener: -admin, else FRESHET_ADMIN, else ` + defaultAdmin + `.`
+const AdminHelp = `Asks a relay's admin listener, which is at -admin, or FRESHET_ADMIN, or ` + defaultAdmin + `.`
 
 const defaultAdmin = "http://127.0.0.1:8081"
 
