@@ -53,7 +53,7 @@ func (s *Stream) connect(ctx context.Context) (*connection, error) {
 	options := []nats.Option{
 		nats.Name("freshet"), nats.NoReconnect(), nats.IgnoreDiscoveredServers(),
 		nats.Timeout(answerTimeout), nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(2),
-		nats.SetCustomDialer(dialer{socket}), nats.ErrorHandler(c.failed),
+		nats.SetCustomDialer(dialer{socket}), nats.ErrorHandler(c.failed), nats.SyncQueueLen(inboxLength),
 	}
 	switch {
 	case s.Credentials != "":

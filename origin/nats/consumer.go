@@ -1,11 +1,13 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"freshet/origin/sse"
@@ -16,18 +18,9 @@ type consumer struct {
 	name       string
 	inactivity time.Duration
 	remote     jetstream.Consumer
-	messages   jetstream.MessagesContext // nil before start
-	count      uint64                    // messages received; must equal the server's count
+	messages   *puller // nil before start
+	count      uint64  // messages received; must equal the server's count
 }
-
-const (
-	// How much the server sends ahead.
-	prefetchRecords = 1000
-	prefetchBytes   = 4 << 20 // and always two records
-
-	// The server sends a heartbeat every 2 s while it has the consumer. If two are missing, the reader must reconnect.
-	heartbeat = 2 * time.Second
-)
 
 var errMissed = errors.New("a record did not arrive")
 
@@ -76,7 +69,7 @@ func (c *connection) deleteConsumer() {
 		return
 	}
 	if old.messages != nil {
-		old.messages.Stop()
+		_ = old.messages.inbox.Unsubscribe() // fails only on a closed connection
 	}
 	deleted := false
 	if budget.mayDelete() {
@@ -102,21 +95,20 @@ func (c *connection) deleteConsumer() {
 // pending returns how many records the consumer had when it was created.
 func (c *consumer) pending() int { return int(c.remote.CachedInfo().NumPending) }
 
-// start requests records, in batches that the server permits.
-func (c *consumer) start(maxPayload int64) (err error) {
-	records := prefetchRecords
-	if limit := c.remote.CachedInfo().Config.MaxRequestBatch; limit > 0 {
-		records = min(records, limit)
-	}
-	bytes := max(prefetchBytes, 2*int(maxPayload))
-	c.messages, err = c.remote.Messages(jetstream.PullMaxMessagesWithBytesLimit(records, bytes), jetstream.PullHeartbeat(heartbeat))
+// start prepares the consumer for next.
+func (c *consumer) start(conn *nats.Conn) (err error) {
+	c.messages, err = newPuller(conn, c.remote.CachedInfo())
 	return err
 }
 
 // next waits for the next record. It returns the record's place and event, and how many records come after it. After an
 // error other than nats.ErrTimeout, the consumer cannot be used any more. A delete marker has an event without an ID.
-func (c *consumer) next(wait jetstream.NextOpt) (at place, e sse.Event, behind uint64, err error) {
-	message, err := c.messages.Next(wait)
+// With wait 0, it waits as long as the server sends heartbeats.
+func (c *consumer) next(ctx context.Context, wait time.Duration) (at place, e sse.Event, behind uint64, err error) {
+	message, err := c.messages.next(ctx, cmp.Or(wait, 2*heartbeat))
+	if wait == 0 && errors.Is(err, nats.ErrTimeout) {
+		err = jetstream.ErrNoHeartbeat
+	}
 	if err != nil {
 		return at, e, 0, err
 	}
@@ -128,8 +120,8 @@ func (c *consumer) next(wait jetstream.NextOpt) (at place, e sse.Event, behind u
 		return at, e, 0, errMissed
 	}
 	at = place{data.Sequence.Stream, data.Timestamp.UnixNano()}
-	if !isDeleteMarker(message.Headers(), message.Data()) {
-		e = event(message.Subject(), message.Headers(), message.Data(), at)
+	if !isDeleteMarker(message.Header, message.Data) {
+		e = event(message.Subject, message.Header, message.Data, at)
 	}
 	return at, e, data.NumPending, nil
 }

@@ -146,3 +146,34 @@ func TestUnsuitableStreamsAreNamed(t *testing.T) {
 		}
 	})
 }
+
+// The server's status messages queue up beside the records, and must not displace any.
+func TestSlowReaderMissesNothing(t *testing.T) {
+	onEachServer(t, "jetstream { limits { max_request_batch: 2 } }", func(t *testing.T, s *server) {
+		s.create(jetstream.StreamConfig{})
+		r := open(t, s, "")
+		s.publish("s.a 1")
+		r.want("s/a 1")
+		time.Sleep(2*heartbeat + heartbeat/4)
+		s.publish("s.a 2", "s.a 3", "s.a 4")
+		r.want("s/a 2", "s/a 3", "s/a 4")
+	})
+}
+
+// Requests end at their count and at their bytes.
+func TestBacklogOfManyRequests(t *testing.T) {
+	onEachServer(t, "", func(t *testing.T, s *server) {
+		s.create(jetstream.StreamConfig{})
+		r := open(t, s, "")
+		var want []string
+		for i := range 4 * prefetchRecords {
+			data := fmt.Sprint(i)
+			if i/100 == 20 {
+				data += strings.Repeat("x", prefetchBytes/30)
+			}
+			s.publish("s.a " + data)
+			want = append(want, "s/a "+data)
+		}
+		r.want(want...)
+	})
+}

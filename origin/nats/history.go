@@ -5,8 +5,6 @@ import (
 	"sort"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"freshet/origin"
 	"freshet/origin/sse"
 )
@@ -103,11 +101,11 @@ func (c *connection) read(subject string, first, last uint64, r origin.Range) (p
 	if records, past.Whole, err = c.seek(subject, first, last, r.Events); err != nil || records == nil {
 		return past, err
 	}
-	if err := records.start(c.conn.MaxPayload()); err != nil {
+	if err := records.start(c.conn); err != nil {
 		return past, err
 	}
 	for size, more := 0, true; more; {
-		at, e, left, err := records.next(jetstream.NextContext(c.ctx))
+		at, e, left, err := records.next(c.ctx, 0)
 		if err != nil {
 			return past, err
 		}

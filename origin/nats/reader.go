@@ -37,7 +37,7 @@ func (s *Stream) Open(ctx context.Context, after string) (origin.Reader, error) 
 		r.consumer, err = c.consumerFrom("", r.next, liveInactivity)
 	}
 	if err == nil {
-		err = r.consumer.start(c.conn.MaxPayload())
+		err = r.consumer.start(c.conn)
 	}
 	if err != nil {
 		err = c.reason(err)
@@ -63,11 +63,11 @@ func (r *reader) Next(ctx context.Context) (events []sse.Event, err error) {
 		r.hole = false
 		return []sse.Event{{Type: sse.TypeGap}}, nil
 	}
-	wait, records := jetstream.NextContext(ctx), 0
+	wait, records := time.Duration(0), 0
 	for size, behind := 0, uint64(1); behind > 0 && records < batchRecords && size < batchBytes && r.err == nil; {
 		var at place
 		var e sse.Event
-		if at, e, behind, err = r.consumer.next(wait); err != nil {
+		if at, e, behind, err = r.consumer.next(ctx, wait); err != nil {
 			if records == 0 || !errors.Is(err, nats.ErrTimeout) {
 				r.err = r.connection.reason(err)
 			}
@@ -81,7 +81,7 @@ func (r *reader) Next(ctx context.Context) (events []sse.Event, err error) {
 		}
 		size += len(e.Data)
 		r.place, r.next = at, at.sequence+1
-		wait = jetstream.NextMaxWait(batchPause)
+		wait = batchPause
 	}
 	if len(events) == 0 {
 		return nil, r.err
