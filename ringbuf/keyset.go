@@ -2,6 +2,7 @@ package ringbuf
 
 import (
 	"iter"
+	"math"
 	"slices"
 	"strings"
 )
@@ -9,7 +10,7 @@ import (
 // A KeySet is a set of keys and of key prefixes. It never changes.
 type KeySet struct {
 	text  string   // the sorted keys, then the sorted prefixes
-	ends  []uint32 // of each in text
+	ends  []uint16 // of each in text; if that is wide, their upper halves follow
 	exact int      // how many are keys
 }
 
@@ -29,18 +30,35 @@ func NewKeySet(exact, prefixes []string) *KeySet {
 }
 
 func packKeys(exact, prefixes []string) *KeySet {
-	s := &KeySet{ends: make([]uint32, 0, len(exact)+len(prefixes)), exact: len(exact)}
+	s := &KeySet{ends: make([]uint16, 0, len(exact)+len(prefixes)), exact: len(exact)}
 	var text []byte
+	var upper []uint16
 	for _, item := range slices.Concat(exact, prefixes) {
 		text = append(text, item...)
-		s.ends = append(s.ends, uint32(len(text)))
+		s.ends, upper = append(s.ends, uint16(len(text))), append(upper, uint16(len(text)>>16))
 	}
-	s.text = string(text)
+	if s.text = string(text); s.isWide() {
+		s.ends = slices.Concat(s.ends, upper)
+	}
 	return s
 }
 
 // Len returns the number of keys and prefixes.
-func (s *KeySet) Len() int { return len(s.ends) }
+func (s *KeySet) Len() int {
+	if s.isWide() {
+		return len(s.ends) / 2
+	}
+	return len(s.ends)
+}
+
+func (s *KeySet) isWide() bool { return len(s.text) > math.MaxUint16 }
+
+func (s *KeySet) end(i int) int {
+	if s.isWide() {
+		return int(s.ends[i]) | int(s.ends[s.Len()+i])<<16
+	}
+	return int(s.ends[i])
+}
 
 // Keys returns the exact keys that no prefix covers, sorted.
 func (s *KeySet) Keys() iter.Seq[string] { return s.items(0, s.exact) }
@@ -78,9 +96,9 @@ func (s *KeySet) hasPrefixes() bool { return s.exact < s.Len() }
 
 func (s *KeySet) item(i int) string {
 	if i == 0 {
-		return s.text[:s.ends[0]]
+		return s.text[:s.end(0)]
 	}
-	return s.text[s.ends[i-1]:s.ends[i]]
+	return s.text[s.end(i-1):s.end(i)]
 }
 
 func (s *KeySet) items(from, to int) iter.Seq[string] {
