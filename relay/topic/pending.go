@@ -39,6 +39,7 @@ type Pending struct {
 	timeout  *time.Timer // runs while it waits for need
 	since    time.Time   // when timeout was started
 	searched bool        // findBeginning was called
+	wasOpen  bool        // the log was complete, and had not ended
 	unlisten func()      // removes waker from the topic's audience; nil = it is not there
 	reaches  bool        // see ReachBack
 	reading  *reading    // of earlier events; nil = none
@@ -124,7 +125,9 @@ func (p *Pending) lacks(n need) bool {
 	case needsUpstream:
 		return !p.following.hasAnswered() && !t.set.isOwnerless()
 	case needsLog:
-		return !t.complete.Load()
+		ended, complete := t.ended.Load(), t.complete.Load()
+		p.wasOpen = complete && !ended
+		return !complete
 	case needsEarlier:
 		if p.reading == nil && p.lacksEarlier() {
 			p.reading = t.set.archives.consult(t, p.client)
@@ -196,10 +199,12 @@ func (p *Pending) Finish() error {
 	case p.from.digest != 0:
 		b.findDigest(p.from)
 	}
+	// An empty log is forgotten after its last subscriber, who may just have left. This one reopens it.
+	reopens := p.wasOpen && b.gap == "" && b.log.ring.Head().Seq == 0
 	switch err := p.following.refusal(); {
 	case err != nil:
 		return err
-	case !p.topic.complete.Load():
+	case !p.topic.complete.Load() && !reopens:
 		return ErrNoLog
 	case p.topic.erased.Load():
 		return ErrErased

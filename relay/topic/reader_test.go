@@ -217,3 +217,22 @@ func TestReadingOfAForgottenTopicIsNotShared(t *testing.T) {
 		wantNext(t, openStream(t, r, Request{}, Start{From: FromStart}), "open 1")
 	})
 }
+
+// The last viewer's leaving takes effect while the next one subscribes.
+func TestEmptyLogIsForgottenDuringASubscribe(t *testing.T) {
+	r := newTestSet(t, Config{Logs: newFakeLogs()})
+	logOpened(r, "t", ringbuf.Position{Epoch: 1})
+	sub := r.Subscribe(&Request{Parts: []Part{{Topic: "t"}}}, make(push.Signal, 1))
+	if sub.Waits() {
+		t.Fatal("the subscriber waits for a complete log")
+	}
+	logForget(r, "t")
+	if refusal := sub.Finish(); refusal != nil {
+		t.Fatal(refusal.Err)
+	}
+	s := sub.Stream(nil, sseEncoder{})
+	defer s.Close(nil)
+	logOpened(r, "t", ringbuf.Position{Epoch: 2})
+	logShow(r, "t", []placed{at(2, 1, "a")})
+	wantNext(t, s, "open a")
+}
