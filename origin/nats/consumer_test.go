@@ -154,7 +154,12 @@ func TestSlowReaderMissesNothing(t *testing.T) {
 		r := open(t, s, "")
 		s.publish("s.a 1")
 		r.want("s/a 1")
-		time.Sleep(2*heartbeat + heartbeat/4)
+		eventually(t, func() error {
+			if queued, _, _ := r.reader.(*reader).consumer.messages.inbox.Pending(); queued < 2 {
+				return fmt.Errorf("%d heartbeats are queued, want 2", queued)
+			}
+			return nil
+		})
 		s.publish("s.a 2", "s.a 3", "s.a 4")
 		r.want("s/a 2", "s/a 3", "s/a 4")
 	})
