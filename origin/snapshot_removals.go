@@ -45,7 +45,7 @@ func hashKey(key string) uint64 {
 	return h.Sum64()
 }
 
-// oweRemovals adds the keys of a topic that its snapshot does not list to those that are owed.
+// oweRemovals marks the keys that are missing from a snapshot for removal.
 func (p *pull) oweRemovals(topic string, before State, listed map[uint64]bool) {
 	keys := slices.Clone(p.owed[topic])
 	for key := range before.values() {

@@ -10,7 +10,7 @@ import (
 // A KeySet is a set of keys and of key prefixes. It never changes.
 type KeySet struct {
 	text  string   // the sorted keys, then the sorted prefixes
-	ends  []uint16 // of each in text; if that is wide, their upper halves follow
+	ends  []uint16 // end offsets in text: the low 16 bits of each, then the high 16 bits if isWide
 	exact int      // how many are keys
 }
 

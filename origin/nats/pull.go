@@ -25,7 +25,7 @@ const (
 
 // A puller keeps pull requests open at a consumer.
 //
-// The iterator of package jetstream (nats.go 1.56) does not serve: status messages displace records
+// The iterator of package jetstream (nats.go 1.56) is unsuitable: status messages displace records
 // from its queue, and it omits the next request if a small batch arrives very quickly.
 type puller struct {
 	conn           *nats.Conn

@@ -62,7 +62,7 @@ func (l *loop) warm(next []*stream) int {
 	return len(next)
 }
 
-// warmFirst is warm for the first marked stream of each connection. Most connections have only one.
+// warmFirst prefetches the first marked stream of each connection. Most connections have only one.
 func (l *loop) warmFirst(conns []*conn) {
 	first := make([]*stream, 0, warmed)
 	for _, c := range conns {

@@ -199,7 +199,7 @@ func (p *Pending) Finish() error {
 	case p.from.digest != 0:
 		b.findDigest(p.from)
 	}
-	// An empty log is forgotten after its last subscriber, who may just have left. This one reopens it.
+	// An empty log is dropped when its last subscriber leaves. If Join raced with that, it reopens the log.
 	reopens := p.wasOpen && b.gap == "" && b.log.ring.Head().Seq == 0
 	switch err := p.following.refusal(); {
 	case err != nil:

@@ -267,7 +267,7 @@ func (f *steadyFeed) record(ctx context.Context, records *committer, r record) e
 	return err
 }
 
-// SaveRemovals implements origin.Journal. Every record but a claim counts as a place, so it has one.
+// SaveRemovals implements origin.Journal. It repeats the cursor, because a record without one would reset it.
 func (f *steadyFeed) SaveRemovals(ctx context.Context, r origin.Removals) error {
 	return f.record(ctx, &f.records, record{Cursor: []byte(f.reached.Cursor), Begun: f.reached.Begun, Removals: r})
 }
