@@ -160,6 +160,7 @@ func (p *pull) committed(topic string, events []sse.Event, id string) {
 	for i := range events {
 		p.repeats.add(topic, &events[i])
 	}
+	p.addToSample(topic, events)
 	metrics.events.Add(float64(len(events)))
 	p.newest = id
 	if p.unread != nil && (len(p.unread) < maxNamed || p.unread[topic] != "") {

@@ -40,6 +40,8 @@ type deliveryState struct {
 	passedID string // of the last message
 	sequence sequence
 
+	sample, previousSample sample // of this connection, and of the last one with events
+
 	unread map[string]string // by topic, the id of the last commit since its state was read; nil = states are not read
 	batch  batch             // events that were read together and are not committed yet
 

@@ -17,6 +17,8 @@ const (
 	lastingTime = 10 * time.Second
 	// maxFlaps is how many short connections in a row count as working.
 	maxFlaps = 2
+	// changedWait is the least wait after a short response that only changed; less with a short retry.
+	changedWait = 3 * time.Second
 )
 
 var errUnconnected = errors.New("the feed has not connected yet")
@@ -62,6 +64,7 @@ type link struct {
 	upAt      time.Time // when it counts as working, unless something happens first
 	handled   time.Time // when messages were last handled
 	worked    bool
+	progress  progress
 	busy      bool  // messages are being committed, and may have an event
 	suspicion error // the provider's error, which no event has followed
 	suspected time.Time
@@ -203,9 +206,10 @@ func (h *health) ended(now time.Time, err error, random func(n int64) int64) (wa
 	h.fail(err)
 
 	lasted := open && now.Sub(last.opened) >= h.lasting()
+	progressed := last.progress != noProgress && last.suspicion == nil
 	if h.poll == 0 { // streams may end; polls end only by failing
-		served = (last.worked || lasted) && !errors.Is(err, h.starved)
-		if lasted {
+		served = (last.worked || lasted || progressed) && !errors.Is(err, h.starved)
+		if lasted || progressed {
 			a.backoff.succeeded()
 			a.flaps = 0
 		} else if last.worked {
@@ -224,6 +228,8 @@ func (h *health) ended(now time.Time, err error, random func(n int64) int64) (wa
 		return min(h.poll, a.backoff.most), false
 	case h.poll > 0: // a request that got a response may count towards a quota
 		return h.poll, false
+	case progressed && last.progress == changed && !lasted:
+		return max(a.backoff.next(random), min(a.backoff.base*3/2, changedWait)), served
 	case a.backoff.failures == 0:
 		return a.backoff.next(random), served
 	}

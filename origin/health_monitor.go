@@ -93,6 +93,11 @@ func (m *monitor) committed() {
 	})
 }
 
+// progressed is called before ended.
+func (m *monitor) progressed(how progress) {
+	m.update(func(h *health, _ time.Time) { h.link.progress = how })
+}
+
 // stalled makes later connections prove that they work.
 func (m *monitor) stalled(why stall) { m.update(func(h *health, _ time.Time) { h.stall = why }) }
 

@@ -183,6 +183,7 @@ func (p *pull) stream(ctx context.Context) error {
 	if err = p.read(ctx, connection, r); isWaiting(r) {
 		p.health.stalled(loginFailed)
 	}
+	p.health.progressed(p.progressOf(resume, err))
 	if stream, ok := r.(*sseReader); ok {
 		if base, ok := stream.retry(); ok {
 			p.health.setRetry(base)

@@ -1,6 +1,7 @@
 package feeds
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -178,4 +179,40 @@ func TestTemplateWaitsForItsSnapshot(t *testing.T) {
 			t.Errorf("waited %v for a snapshot that does not come", time.Since(began))
 		}
 	})
+}
+
+// An origin that ends each response at once is up while it brings new data, and otherwise backed off.
+func TestLongPolling(t *testing.T) {
+	for _, c := range []struct {
+		name, response string // # is the number of the response
+		least, most    int    // requests in five minutes
+		down           bool
+	}{
+		{"ids", "id: #\ndata: #\n\n", 200, 500, false},
+		{"ids and a greeting", "data: hello\n\nid: #\ndata: #\n\n", 200, 500, false},
+		{"ids and a retry", "retry: 500\nid: #\ndata: #\n\n", 900, 1500, false},
+		{"no ids", "data: #\n\n", 95, 105, false},
+		{"one id", "id: 1\ndata: #\n\n", 95, 105, false},
+		{"equal data", "id: #\ndata: reload\n\n", 95, 105, false},
+		{"a greeting", "data: hello\n\n", 10, 25, true},
+		{"a snapshot", "id: 1\ndata: a\n\nid: 2\ndata: b\n\n", 10, 25, true},
+		{"an error", "id: #\ndata: #\n\ndata: {\"error\":\"displaced\"}\n\n", 10, 25, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			play(t, `feeds: [{url: "http://o/", topic: t, fail: {error: displaced}}]`, func(s *stage) {
+				l, n := s.Listen("t", ""), 0
+				for began := time.Now(); time.Since(began) < 5*time.Minute; n++ {
+					(<-s.origin.requests).Open().Send(strings.ReplaceAll(c.response, "#", strconv.Itoa(n))).w.Close()
+				}
+				if n < c.least || n > c.most {
+					t.Errorf("%d requests, want %d to %d", n, c.least, c.most)
+				}
+				if c.down {
+					l.WantSources("down")
+				} else {
+					l.WantSources()
+				}
+			})
+		})
+	}
 }
