@@ -28,9 +28,9 @@ var clusterCommand = &cli.Command{
 
 Without arguments: the members that the relay knows by gossip, and its links to them.
 DELAY is the round-trip time. QUIET is the time since the last message, normally under a
-second. LAG is the send backlog in bytes. UP is
-how long the link has lasted. Lost members are shown for an hour. Below the table are the
-version of each relay, and an error for each relay whose release is incompatible.
+second. LAG is the send backlog in bytes. UP is how long the link has lasted. Lost members are
+shown for an hour. Below the table are the version of each relay, and an error for each relay
+whose release is incompatible.
 
 With "topic NAME": the topic's owner and standby, the relay of each region that the others
 there follow, the subscribers at all relays, whether the topic has ended, what is kept, and

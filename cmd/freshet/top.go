@@ -29,8 +29,8 @@ var topCommand = &cli.Command{
 latency from commit to delivery. LAG is how long a feed has been behind its origin. On a terminal
 it refreshes every two seconds; otherwise it prints once. Rates are those of the last two seconds.
 
-A costly client causes work that its responses are not worth. CPU is that work as a percentage of
-one core, over about ten seconds. Beyond limits.address_share the client is throttled.
+A costly client sends requests that search much and return little. CPU is the excess work as a
+percentage of one core, over about ten seconds. Beyond limits.address_share the client is throttled.
 
 ` + cli.AdminHelp + `
 The admin listener serves the same as a dashboard at /, and as JSON at /top.`,

@@ -47,7 +47,7 @@ type Config struct {
 	Drain      time.Duration `key:"drain"`       // how long it may take to send all subscribers away
 	DrainDelay time.Duration `key:"drain_delay"` // how long the relay serves on, not ready any more, before that
 	Rebalance  time.Duration `key:"rebalance"`   // how long it takes to send a surplus of subscribers to other relays; 0: none is sent
-	Retry      time.Duration `key:"retry"`       // of clients, on average
+	Retry      time.Duration `key:"retry"`       // the shortest reconnect delay of clients
 
 	Log   Log    `key:"log"`
 	Feeds []Feed `key:"feeds"`

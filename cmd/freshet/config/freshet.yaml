@@ -79,15 +79,15 @@ topics:                       # retention per topic, for replay and snapshots
                               # long is removed), and priority (low, normal, high: the order of
                               # eviction). Example: [{match: chat/*, age: 30d, priority: high}]
 
-limits:                       # errors name the exceeded limit, and a metric counts them
+limits:                       # errors name the exceeded limit
   connections: 0              # TCP and QUIC connections; 0: the open-file limit (ulimit -n), but at
                               # most one per 128KiB of memory
   handshakes: 512             # connections before their first request; more wait
   streams_per_connection: 1000 # on HTTP/2 and HTTP/3; at most 128 on HTTP/3, except for listen.proxies
   subscribers: 1000000        # open streams, counted once per topic
   topics: 100000              # topics with events. A new topic evicts an ended one, else the least
-                              # recently used idle one (template topics first), else it is rejected. As
-                              # many again may have only subscribers
+                              # recently used idle one (template topics first), else it is rejected. The
+                              # same number of empty topics may have subscribers
   event_bytes: 256KiB         # size of one event
   header_bytes: 16KiB         # size of a request's URL and headers
   websocket_messages: 100     # messages per second from one WebSocket client; the burst is ten times
@@ -97,9 +97,10 @@ limits:                       # errors name the exceeded limit, and a metric cou
   logins: 256MiB              # cache of tokens and access.ask responses; when it is full, new
                               # authenticated streams are told to retry
   questions: 64               # concurrent requests to access.ask; more wait
-  address_share: 0.1          # one client's share of connections, handshakes, subscribers, empty topics
-                              # and a feed's max_pulls; 1: no limit. A client is an IPv4 address or an
-                              # IPv6 /64; a /48 gets twice the share
+  address_share: 0.1          # one client's share of connections, handshakes, subscribers, empty
+                              # topics, max_pulls, and of memory and CPU for filters and pages; 1: no
+                              # limit. A client is an IPv4 address or an IPv6 /64; a /48 gets twice the
+                              # share
   memory: 256MiB              # events and state of all topics together. Eviction goes by priority: old
                               # events of the largest logs first, state and topics with subscribers last
 
@@ -193,7 +194,7 @@ drain: 30s                    # on SIGTERM, disconnect subscribers at 1,000 per 
 drain_delay: 0s               # before draining, keep serving for this long while /readyz responds 503
 rebalance: 5m                 # period over which a relay sheds surplus viewers to the others in its
                               # region; 0s: never
-retry: 2s                     # mean reconnect delay sent to clients; longer under load
+retry: 2s                     # clients are told to reconnect after 1 to 2 times this; longer under load
 
 log:
   level: info                 # debug, info, warn or error
