@@ -154,7 +154,7 @@ components:
     Events:
       description: A stream, or with format=json a page.
       headers:
-        Freshet-Partial: {schema: {type: boolean}, description: "With control=off, the state has lost keys."}
+        Freshet-Partial: {schema: {type: boolean}, description: "On a page or with control=off, the state has lost keys."}
         ETag: {schema: {type: string}, description: Of a page.}
       content:
         text/event-stream: {}
@@ -177,6 +177,7 @@ components:
         event: {type: string}
         key: {type: string}
         remove: {type: boolean}
+        delta: {type: string, enum: [fossil], description: "On a WebSocket with delta=true, data is a delta."}
         data: {type: string}
     Page:
       type: object
@@ -239,7 +240,7 @@ components:
       properties:
         topic: {type: string}
         id: {type: string}
-        count: {type: integer, description: "Of a snapshot: how many events it took in this topic."}
+        count: {type: integer, description: "Of a snapshot: the number of events committed to this topic."}
         item: {type: integer, description: "In an error: the item's number, from 1."}
         status: {type: integer, description: Of a failed event.}
     Problem:
@@ -253,6 +254,7 @@ components:
         field: {type: string}
         limit: {type: string}
         max: {type: integer}
+        prefix: {type: string, description: The topics that the limit applies to.}
         count: {type: integer}
         item: {type: integer}
         results: {type: array, items: {$ref: "#/components/schemas/Result"}}
