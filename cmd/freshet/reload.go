@@ -18,9 +18,9 @@ import (
 var reloadCommand = &cli.Command{
 	Name:    "reload",
 	Summary: "reload a relay's configuration",
-	Details: `Prints the keys that changed, and those that need a restart. Streams stay open unless their token
-is no longer valid. An invalid file changes nothing. SIGHUP does the same, and the relay logs the
-result.
+	Details: `Prints the keys that changed, and those that need a restart. Streams stay open unless the new
+settings deny them access. An invalid file changes nothing. SIGHUP does the same, and the relay logs
+the result.
 
 Certificate files are reloaded too; environment variables are not. Reloadable settings:
 
