@@ -3,13 +3,11 @@
 package bench
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"freshet/cmd/freshet/admin"
-	"os"
-	"strconv"
 	"time"
+
+	"freshet/cmd/freshet/admin"
+	"freshet/cmd/freshet/internal/measure"
 )
 
 // memory has sizes of the relay's memory, in bytes. 0 = unknown.
@@ -24,7 +22,7 @@ type memory struct {
 
 // memory measures the relay's process, and asks its admin listener, if the load has them.
 func (r *run) memory(ctx context.Context) (m memory, err error) {
-	m.resident = residentOf(r.ServerPID)
+	m.resident, _ = measure.Memory(r.ServerPID, "status", "VmRSS") // 0 without the process
 	if r.AdminURL == "" {
 		return m, nil
 	}
@@ -41,26 +39,10 @@ func (r *run) memory(ctx context.Context) (m memory, err error) {
 	return m, err
 }
 
-// cpuOf returns the CPU time that a process has used, in user and kernel mode.
-func cpuOf(pid int) time.Duration {
-	const utime, stime = 11, 12
-	const tick = 10 * time.Millisecond // the kernel's USER_HZ is 100 on every Linux that Go runs on
-	return time.Duration(stat(pid, utime)+stat(pid, stime)) * tick
-}
-
-// residentOf returns a process's memory in bytes.
-func residentOf(pid int) int64 {
-	const rss = 21
-	return stat(pid, rss) * int64(os.Getpagesize())
-}
-
-// stat reads a field of /proc/PID/stat (proc_pid_stat(5)), counted from the process's state; 0: there is no such process.
-func stat(pid, field int) int64 {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]) // the command's name before it can contain spaces
-	if field >= len(fields) {
-		return 0
+// cpuOf returns the CPU time that a process has used; 0: there is no such process.
+func cpuOf(pid int) (used time.Duration) {
+	if pid > 0 { // the clock of 0 is that of this process
+		used, _ = measure.CPUTime(pid)
 	}
-	value, _ := strconv.ParseInt(string(fields[field]), 10, 64)
-	return value
+	return used
 }

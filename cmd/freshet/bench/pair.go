@@ -38,7 +38,7 @@ func (r *run) pair(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	publish := func(topic int, duration time.Duration) error {
-		err := atRate(ctx, r.Rate/float64(r.Burst), duration, func(time.Time) error {
+		err := r.eachBurst(ctx, duration, func(time.Time) error {
 			if err := r.complete(ctx); err != nil {
 				return err
 			}

@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"freshet/cmd/freshet/internal/measure"
 )
 
 // A publisher sends events at fixed times. It does not wait for answers, so a slow relay gets as many events as a fast
@@ -128,7 +130,7 @@ func (p *publisher) post(topic int, body io.Reader) error {
 
 // publish sends events to the topics in turn, at the load's rate.
 func (p *publisher) publish(ctx context.Context, duration time.Duration) error {
-	return atRate(ctx, p.Rate/float64(p.Burst), duration, func(due time.Time) error {
+	return p.eachBurst(ctx, duration, func(due time.Time) error {
 		topic := p.next
 		p.next = (p.next + 1) % p.Topics
 		return p.send(topic, due, p.Burst)
@@ -159,21 +161,8 @@ func (p *publisher) close() {
 	p.cancel()
 }
 
-// atRate calls f rate times a second, at fixed times. If f takes too long, the next calls follow at once.
-func atRate(ctx context.Context, rate float64, duration time.Duration, f func(due time.Time) error) error {
-	began := time.Now()
-	for i := range int(duration.Seconds() * rate) {
-		due := began.Add(time.Duration(float64(i) / rate * float64(time.Second)))
-		if wait := time.Until(due); wait > 0 {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(wait):
-			}
-		}
-		if err := f(due); err != nil {
-			return err
-		}
-	}
-	return nil
+// eachBurst calls f at the load's rate of bursts.
+func (r *run) eachBurst(ctx context.Context, duration time.Duration, f func(due time.Time) error) error {
+	rate := r.Rate / float64(r.Burst)
+	return measure.AtRate(ctx, rate, int(duration.Seconds()*rate), f)
 }

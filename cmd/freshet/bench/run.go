@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"freshet/cmd/freshet/internal/measure"
 )
 
 // A run is a Load under way.
@@ -235,25 +237,14 @@ const timeout = 15 * time.Second
 
 // await waits until a count reaches want.
 func (r *run) await(ctx context.Context, what string, want uint64, of func(*counts) uint64) error {
-	best, since := uint64(0), time.Now()
-	for {
-		c := r.count()
-		got := of(&c)
-		if got >= want {
-			return nil
-		}
-		if got > best {
-			best, since = got, time.Now()
-		}
-		if time.Since(since) > timeout {
-			return fmt.Errorf("%s: %d of %d, and no more for %v: %w", what, got, want, timeout, cmp.Or(r.err(), ErrIncomplete))
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(20 * time.Millisecond):
-		}
+	err := measure.Await(ctx, what, int64(want), 20*time.Millisecond, timeout, func() int64 { return int64(of(new(r.count()))) })
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return ctx.Err()
 	}
+	return fmt.Errorf("%w: %w", err, cmp.Or(r.err(), ErrIncomplete))
 }
 
 // fail notes that a connection has failed.

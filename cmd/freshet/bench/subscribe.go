@@ -18,27 +18,19 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"freshet/cmd/freshet/internal/measure"
 )
 
 // subscribe opens all connections, 32 at a time, and waits until each stream has its first block.
 func (r *run) subscribe(ctx context.Context) error {
 	const handshakes = 32
 	r.setPhase("connecting")
-	numbers := make(chan int)
-	var opening sync.WaitGroup
-	for range handshakes {
-		opening.Go(func() {
-			for i := range numbers {
-				r.connect(i)
-			}
-		})
-	}
-	for i := 0; i < r.Connections && r.err() == nil && ctx.Err() == nil; i++ {
-		numbers <- i
-	}
-	close(numbers)
-	opening.Wait()
-	if err := cmp.Or(ctx.Err(), r.err()); err != nil {
+	err := measure.Parallel(r.Connections, handshakes, func(i int) error {
+		r.connect(i)
+		return cmp.Or(ctx.Err(), r.err())
+	})
+	if err != nil {
 		return err
 	}
 	return r.await(ctx, "streams open", uint64(r.Connections*r.Streams), func(c *counts) uint64 { return c.opened })

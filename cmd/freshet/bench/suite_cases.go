@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"freshet/cmd/freshet/child"
+	"freshet/cmd/freshet/internal/measure"
 	"freshet/origin"
 )
 
@@ -165,9 +166,9 @@ func paced(ctx context.Context, s *Suite, r *Result) (verdict, error) {
 func againstKernel(limit float64) judge {
 	return func(ctx context.Context, s *Suite, r *Result) (verdict, error) {
 		const overhead = 9 + 5 + 1 + 16 // header of a DATA frame; header, type and tag of a TLS record (RFC 8446, section 5.2)
-		write, err := kernelWrite(ctx, r.Connections, int(r.BytesReceived/r.Delivered)+overhead, 20, s.Each)
-		ratio := r.ServerCPU / microseconds(write)
-		measured := fmt.Sprintf("%.2f us a delivery = %.2fx the kernel's %.2f us, p99 %s", r.ServerCPU, ratio, microseconds(write), human(r.LatencyP99))
+		write, err := measure.PlainWrite(ctx, r.Connections, int(r.BytesReceived/r.Delivered)+overhead, 20, max(1, int(20*s.Each.Seconds())))
+		ratio := r.ServerCPU / write
+		measured := fmt.Sprintf("%.2f us a delivery = %.2fx the kernel's %.2f us, p99 %s", r.ServerCPU, ratio, write, human(r.LatencyP99))
 		return verdict{measured, fmt.Sprintf("<= %.1fx", limit), ratio <= limit}, err
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"freshet/cmd/freshet/child"
+	"freshet/cmd/freshet/internal/measure"
 )
 
 const clusterSize = 3
@@ -33,7 +34,7 @@ func cluster(t *trial) {
 // first and viewers at the last.
 func startCluster(start func(i int) (*server, error)) (*server, error) {
 	nodes := make([]*server, clusterSize)
-	err := parallel(clusterSize, clusterSize, func(i int) (err error) {
+	err := measure.Parallel(clusterSize, clusterSize, func(i int) (err error) {
 		nodes[i], err = start(i)
 		return err
 	})
@@ -112,7 +113,7 @@ func nchanCluster(ctx context.Context, dir string, start func(dir, redis string)
 			return nil, err
 		}
 		// Each worker connects to Redis by itself, and each probe reaches a random one.
-		return node, parallel(10*len(node.pids), 1, func(int) error {
+		return node, measure.Parallel(10*len(node.pids), 1, func(int) error {
 			return awaitStatus(ctx, http.MethodPost, "http://"+node.plain+"/events/probe")
 		})
 	})

@@ -47,8 +47,8 @@ func main() {
 }
 
 func run(ctx context.Context, args []string) error {
-	if role := os.Getenv(roleVariable); role != "" {
-		return runRole(ctx, role)
+	if os.Getenv(roleVariable) != "" {
+		return runCrowd(ctx)
 	}
 	o, err := parseOptions(args)
 	if err != nil {

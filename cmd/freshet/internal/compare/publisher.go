@@ -46,7 +46,7 @@ func newPublisher(ctx context.Context, address string, topics int, fail func(err
 	return p
 }
 
-func (p *publisher) publishNext(ctx context.Context) {
+func (p *publisher) publishNext(ctx context.Context) error {
 	topic := p.sent % p.topics
 	request := postRequest(p.host, topicPath(topic), "text/plain", eventData(p.sent/p.topics+1, time.Now()))
 	select {
@@ -54,6 +54,7 @@ func (p *publisher) publishNext(ctx context.Context) {
 		p.sent++
 	case <-ctx.Done():
 	}
+	return ctx.Err()
 }
 
 func postRequest(host, path, contentType, data string) string {
@@ -98,13 +99,4 @@ func roundTrip(tcp net.Conn, in *bufio.Reader, request string) error {
 		return fmt.Errorf("%s: %q", response.Status, body)
 	}
 	return err
-}
-
-// atRate calls f n times on a fixed schedule, or until ctx ends.
-func atRate(ctx context.Context, perSecond, n int, f func()) {
-	began := time.Now()
-	for i := 0; i < n && ctx.Err() == nil; i++ {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(perSecond))))
-		f()
-	}
 }

@@ -9,6 +9,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"freshet/cmd/freshet/internal/measure"
 )
 
 const (
@@ -130,7 +132,7 @@ func (k *ticker) saturate(lanes int, duration time.Duration) (float64, []deliver
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(k.ctx, duration)
 	defer cancel()
-	k.check(parallel(lanes, lanes, func(i int) error {
+	k.check(measure.Parallel(lanes, lanes, func(i int) error {
 		for {
 			if err := k.lanes[i].post(k, k.scaled(tickerBatch), time.Now()); err != nil || ctx.Err() != nil {
 				return err
@@ -149,7 +151,7 @@ func (k *ticker) saturate(lanes int, duration time.Duration) (float64, []deliver
 func (k *ticker) pace(perSecond float64) []delivery {
 	began, lanes := time.Now(), len(k.lanes)
 	size, batches := max(1, int(perSecond*tickerInterval.Seconds())), max(1, int(k.duration/tickerInterval))
-	k.check(parallel(lanes, lanes, func(i int) (err error) {
+	k.check(measure.Parallel(lanes, lanes, func(i int) (err error) {
 		for n := i; n < batches && err == nil; n += lanes {
 			due := began.Add(time.Duration(n) * tickerInterval)
 			time.Sleep(time.Until(due))

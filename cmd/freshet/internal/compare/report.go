@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"freshet/cmd/freshet/internal/measure"
 )
 
 // A metric is a row of the report. Lower is better, except for rates.
@@ -43,7 +45,7 @@ func newReport(o options) *report {
 	kernel, _, _ := strings.Cut(unix.ByteSliceToString(system.Release[:]), "-")
 	r := &report{values: map[metric]map[string][]float64{}}
 	r.caption = fmt.Sprintf("Median and range, n = %d; lower is better, except for rates. %d cores of %s, Linux %s.",
-		o.rounds, runtime.GOMAXPROCS(0), cmp.Or(procField("cpuinfo", "model name"), runtime.GOARCH), kernel)
+		o.rounds, runtime.GOMAXPROCS(0), cmp.Or(measure.ProcField("cpuinfo", "model name"), runtime.GOARCH), kernel)
 	for _, c := range o.contenders {
 		r.servers = append(r.servers, c.name)
 	}

@@ -11,28 +11,24 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"freshet/cmd/freshet/internal/measure"
 )
 
-// A role is work that runs in a child process, so that it does not share a Go scheduler with the
-// viewers being measured. It reads a job from stdin, prints a result, and lives until stdin ends.
-const (
-	roleVariable = "COMPARE_ROLE"
-	crowdRole    = "crowd"
-	writerRole   = "writer"
-)
+// roleVariable marks the child process in which a crowd arrives, so that it does not share a Go
+// scheduler with the viewers being measured. The child reads a job from stdin, prints a result, and
+// lives until stdin ends.
+const roleVariable = "COMPARE_ROLE"
 
-// callRole returns once the child has a result. The child keeps its connections until ctx ends.
-func callRole(ctx context.Context, role string, job, result any) error {
+// callCrowd returns once the child has a result. The child keeps its connections until ctx ends.
+func callCrowd(ctx context.Context, job crowdJob, result *crowdResult) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, self)
-	if role == crowdRole {
-		// Real clients do not compute their handshakes on the server's cores.
-		cmd = exec.CommandContext(ctx, "nice", "-n", "10", self)
-	}
-	cmd.Env, cmd.Stderr = append(os.Environ(), roleVariable+"="+role), os.Stderr
+	// Real clients do not compute their handshakes on the server's cores.
+	cmd := exec.CommandContext(ctx, "nice", "-n", "10", self)
+	cmd.Env, cmd.Stderr = append(os.Environ(), roleVariable+"=crowd"), os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return err
@@ -49,25 +45,18 @@ func callRole(ctx context.Context, role string, job, result any) error {
 		return err
 	}
 	if err := json.NewDecoder(out).Decode(result); err != nil {
-		return fmt.Errorf("the %s process gave no result: %w", role, err)
+		return fmt.Errorf("the crowd process gave no result: %w", err)
 	}
 	return nil
 }
 
-func runRole(ctx context.Context, role string) error {
-	if role == crowdRole {
-		return serveJob(ctx, arrive)
-	}
-	return serveJob(ctx, writePlain)
-}
-
-func serveJob[Job, Result any](ctx context.Context, do func(context.Context, Job) (Result, error)) error {
-	var job Job
+func runCrowd(ctx context.Context) error {
+	var job crowdJob
 	in := json.NewDecoder(os.Stdin)
 	if err := in.Decode(&job); err != nil {
 		return err
 	}
-	result, err := do(ctx, job)
+	result, err := arrive(ctx, job)
 	if err != nil {
 		return err
 	}
@@ -96,7 +85,7 @@ func arrive(ctx context.Context, job crowdJob) (crowdResult, error) {
 		prepared.Wait()
 		return time.Now()
 	})
-	err := parallel(job.Viewers, job.Viewers, func(int) (err error) {
+	err := measure.Parallel(job.Viewers, job.Viewers, func(int) (err error) {
 		together := sync.OnceFunc(func() {
 			prepared.Done()
 			awaitStart()

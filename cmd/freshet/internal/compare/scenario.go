@@ -9,6 +9,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"freshet/cmd/freshet/internal/measure"
 )
 
 type scenario struct {
@@ -57,7 +59,7 @@ func fanout(t *trial) {
 
 	const framing = 9 + 5 + 1 + 16 // DATA frame header; TLS record header, type and tag
 	size := int(t.audience.received.Load()/max(1, t.audience.delivered.Load())) + framing
-	write, err := kernelWriteCost(t.ctx, writerJob{Sockets: n, Bytes: size, PerSecond: perSecond, Events: t.events(perSecond)})
+	write, err := measure.PlainWrite(t.ctx, n, size, perSecond, t.events(perSecond))
 	t.check(err)
 	t.record(metric{label: "CPU per plain TCP write of the same size (baseline)", unit: "us", detail: true}, write)
 	t.record(metric{label: "That delivery relative to the baseline", unit: "x", detail: true}, cpu/write)
@@ -90,7 +92,7 @@ func post(t *trial) {
 func open(t *trial) {
 	const added = 99
 	connections := make([]*connection, t.scaled(200))
-	t.check(parallel(len(connections), 32, func(i int) (err error) {
+	t.check(measure.Parallel(len(connections), 32, func(i int) (err error) {
 		connections[i], err = t.audience.connect(t.ctx, topicPath(0))
 		return err
 	}))
@@ -98,7 +100,7 @@ func open(t *trial) {
 		return
 	}
 	cpu := t.measure(func() {
-		t.check(parallel(len(connections), 32, func(i int) error {
+		t.check(measure.Parallel(len(connections), 32, func(i int) error {
 			for range added {
 				if err := connections[i].subscribe(topicPath(0)); err != nil {
 					return err
@@ -141,7 +143,7 @@ func kickoff(t *trial) {
 			Address: t.server.public, Path: fmt.Sprintf(t.server.statePath, "match"),
 			Viewers: crowd,
 		}
-		t.check(callRole(t.ctx, crowdRole, job, &arrived))
+		t.check(callCrowd(t.ctx, job, &arrived))
 		done()
 		busy = p99(<-deliveries)
 	})

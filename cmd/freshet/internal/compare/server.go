@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"freshet/cmd/freshet/child"
+	"freshet/cmd/freshet/internal/measure"
 )
 
 // A contender is a program under test. start gets a scratch directory that holds tls.pem.
@@ -188,46 +189,21 @@ func childrenOf(parent int) (pids []int) {
 	entries, _ := os.ReadDir("/proc")
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
-		if err == nil && procField(entry.Name()+"/status", "PPid") == strconv.Itoa(parent) {
+		if err == nil && measure.ProcField(entry.Name()+"/status", "PPid") == strconv.Itoa(parent) {
 			pids = append(pids, pid)
 		}
 	}
 	return pids
 }
 
-// procField returns the value of the first line "name: value" in a file below /proc, if any.
-func procField(file, name string) string {
-	text, _ := os.ReadFile("/proc/" + file)
-	for line := range strings.Lines(string(text)) {
-		if key, value, _ := strings.Cut(line, ":"); strings.TrimSpace(key) == name {
-			return strings.TrimSpace(value)
-		}
-	}
-	return ""
-}
-
-// cpuTime returns the user and system time of processes. Unlike /proc, which counts 10 ms ticks,
-// their CPU clocks resolve a short trial.
-func cpuTime(pids ...int) (sum time.Duration, err error) {
-	for _, pid := range pids {
-		var used unix.Timespec
-		clock := int32(^pid<<3 | 2) // as clock_getcpuclockid(3) computes it
-		if err := unix.ClockGettime(clock, &used); err != nil {
-			return 0, fmt.Errorf("read the CPU clock of process %d: %w", pid, err)
-		}
-		sum += time.Duration(used.Nano())
-	}
-	return sum, nil
-}
-
 // residentMiB sums proportional set sizes, so that pages shared by nginx's workers count once.
 func (s *server) residentMiB() (sum float64, err error) {
 	for _, pid := range s.pids {
-		var kib float64
-		if _, err := fmt.Sscan(procField(fmt.Sprint(pid, "/smaps_rollup"), "Pss"), &kib); err != nil {
-			return 0, fmt.Errorf("read the memory of process %d: %w", pid, err)
+		size, err := measure.Memory(pid, "smaps_rollup", "Pss")
+		if err != nil {
+			return 0, err
 		}
-		sum += kib / 1024
+		sum += float64(size) / (1 << 20)
 	}
 	return sum, nil
 }

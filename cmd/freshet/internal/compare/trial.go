@@ -3,7 +3,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,8 +12,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"freshet/cmd/freshet/internal/measure"
 )
 
 // stallLimit is how long a trial waits without progress.
@@ -76,7 +76,7 @@ func (t *trial) events(perSecond int) int {
 
 // watch opens viewers. Connection i subscribes to topic i modulo topics.
 func (t *trial) watch(connections, streams, topics int) {
-	t.check(parallel(connections, 32, func(i int) error {
+	t.check(measure.Parallel(connections, 32, func(i int) error {
 		if t.scenario.webSocket {
 			return t.audience.watchWebSocket(t.ctx, topicPath(i%topics))
 		}
@@ -102,7 +102,7 @@ func (t *trial) warmUp(topics, viewersPerTopic int) *publisher {
 
 // deliver publishes n events, or fewer if until ends, and waits for all their deliveries.
 func (t *trial) deliver(until context.Context, p *publisher, perSecond, n, viewersPerTopic int) []delivery {
-	atRate(until, perSecond, n, func() { p.publishNext(t.ctx) })
+	_ = measure.AtRate(until, float64(perSecond), n, func(time.Time) error { return p.publishNext(t.ctx) }) // only a context's error
 	t.check(await(t.ctx, "deliveries", int64(p.sent*viewersPerTopic), t.audience.delivered.Load))
 	return t.audience.takeDeliveries()
 }
@@ -118,10 +118,10 @@ func (t *trial) measure(phase func()) float64 {
 		}
 		time.Sleep(100 * time.Millisecond) // the profiler does not signal its start
 	}
-	before, err := cpuTime(t.server.pids...)
+	before, err := measure.CPUTime(t.server.pids...)
 	t.check(err)
 	phase()
-	after, err := cpuTime(t.server.pids...)
+	after, err := measure.CPUTime(t.server.pids...)
 	t.check(err)
 	return float64(after-before) / float64(time.Microsecond)
 }
@@ -142,22 +142,6 @@ func (t *trial) saveProfile(adminURL, file string) error {
 	return os.WriteFile(filepath.Join(t.out, file), profile, 0o644)
 }
 
-// parallel calls f(0) to f(n-1) on several goroutines, each of which stops at its first error.
-func parallel(n, workers int, f func(i int) error) error {
-	var next atomic.Int64
-	var group sync.WaitGroup
-	errs := make([]error, workers)
-	for w := range workers {
-		group.Go(func() {
-			for i := int(next.Add(1)); i <= n && errs[w] == nil; i = int(next.Add(1)) {
-				errs[w] = f(i - 1)
-			}
-		})
-	}
-	group.Wait()
-	return cmp.Or(errs...)
-}
-
 func awaitTrue(ctx context.Context, what string, ok func() bool) error {
 	return await(ctx, what, 1, func() int64 {
 		if ok() {
@@ -167,17 +151,6 @@ func awaitTrue(ctx context.Context, what string, ok func() bool) error {
 	})
 }
 
-// await polls count until it reaches want.
 func await(ctx context.Context, what string, want int64, count func() int64) error {
-	for best, since := int64(0), time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
-		switch got := count(); {
-		case got >= want:
-			return nil
-		case got > best:
-			best, since = got, time.Now()
-		case time.Since(since) > stallLimit:
-			return fmt.Errorf("%s: %d of %d, and no more for %v", what, got, want, stallLimit)
-		}
-	}
-	return context.Cause(ctx)
+	return measure.Await(ctx, what, want, 10*time.Millisecond, stallLimit, count)
 }
