@@ -122,10 +122,8 @@ func (r *Relay) parent(t *topic) (to string, direct bool) {
 	if t.up.skipRegional || len(t.awaitOwner) > 0 {
 		return to, true
 	}
-	if list := Regional(t.name, r.region(self), r.members(false)); len(list) > 0 {
-		if p := list[0].Name; p != self && p != to {
-			return p, false
-		}
+	if p := r.regionalParent(t); p != "" && p != self && p != to {
+		return p, false
 	}
 	return to, true
 }

@@ -71,12 +71,17 @@ func (r *Relay) onFollow(t *topic, from string, m Follow) {
 	r.redirect(t, from, Request{FollowRequest, m.Serial})
 }
 
-// regionalParent returns the topic's parent in this relay's region.
+// regionalParent returns the topic's parent in this relay's region. A follower asks for each message.
 func (r *Relay) regionalParent(t *topic) string {
-	if list := Regional(t.name, r.region(r.cfg.Name), r.members(false)); len(list) > 0 {
-		return list[0].Name
+	k, members := r.rank(t), r.members(false)
+	if k.regional == 0 {
+		list := Regional(t.name, r.region(r.cfg.Name), members)
+		if len(list) == 0 {
+			return ""
+		}
+		k.regional = 1 + slices.Index(members, list[0])
 	}
-	return ""
+	return members[k.regional-1].Name
 }
 
 // redirect tells a relay who owns the topic. If this relay should own it and knows no owner, it looks for one first.
@@ -164,7 +169,12 @@ func (r *Relay) feedChildren(t *topic, visible uint64) {
 		return
 	}
 	l := t.target()
-	for _, name := range slices.Sorted(maps.Keys(t.children)) {
+	names := make([]string, 0, 8) // on the stack
+	for name := range t.children {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	for _, name := range names {
 		c := t.children[name]
 		if c.sent < l.base { // it was too slow, and begins again with a hole
 			delete(t.children, name)

@@ -168,6 +168,8 @@ type ranking struct {
 	at     uint64 // r.views when it was made
 	first  string // should own the topic, of those that can be reached; empty: none may
 	*heirs        // nil: not computed yet
+
+	regional int // 1 + the index of the region's parent in members(false); 0: not computed yet
 }
 
 // heirs are the relays that may take a topic over.
