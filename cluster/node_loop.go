@@ -49,7 +49,9 @@ func (n *Node) runQueued() {
 	calls := n.queued
 	n.queued = nil
 	n.mu.Unlock()
-	n.now = n.clock() // see takeInputs
+	if len(calls) > 0 {
+		n.now = n.clock() // see takeInputs
+	}
 	for _, do := range calls {
 		do()
 	}
@@ -156,7 +158,9 @@ func (n *Node) step(call func()) {
 	call()
 	n.updateOlder()
 	n.updateUsage()
-	n.carryOut(n.relay.Take())
+	out := n.relay.Take()
+	n.carryOut(out)
+	n.relay.Recycle(out)
 	n.keyCount.Store(int64(n.relay.KeysRemembered()))
 	n.changes.logDue(n.now, n.relay.Count)
 }

@@ -91,15 +91,18 @@ type message struct {
 }
 
 func of[M Message](fields func(c *coder, m *M)) message {
-	return message{reflect.TypeFor[M](), func(c *coder, any Message) Message {
-		if c.reading {
-			var m M
-			fields(c, &m)
-			return m
+	scratch := sync.Pool{New: func() any { return new(M) }} // a local variable would escape
+	return message{reflect.TypeFor[M](), func(c *coder, coded Message) Message {
+		m := scratch.Get().(*M)
+		if !c.reading {
+			*m = coded.(M)
 		}
-		m := any.(M)
-		fields(c, &m)
-		return any
+		if fields(c, m); c.reading {
+			coded = *m
+		}
+		*m = *new(M)
+		scratch.Put(m)
+		return coded
 	}}
 }
 
@@ -136,7 +139,13 @@ func AppendSplit(dst []byte, m Message) (positional, extension []byte) {
 	return b[:end:end], b[end:]
 }
 
-var encoders = sync.Pool{New: func() any { return new(coder) }}
+var coders = sync.Pool{New: func() any { return new(coder) }}
+
+func (c *coder) recycle() {
+	clear(c.columns)
+	*c = coder{columns: c.columns[:0]}
+	coders.Put(c)
+}
 
 // encode appends the positional form of m, which ends at end, and then its extension.
 func encode(dst []byte, m Message) (b []byte, end int) {
@@ -144,14 +153,11 @@ func encode(dst []byte, m Message) (b []byte, end int) {
 	if !known {
 		panic(fmt.Sprintf("agree: no code for %T", m))
 	}
-	c := encoders.Get().(*coder)
+	c := coders.Get().(*coder)
+	defer c.recycle()
 	c.buf = append(dst, kind)
 	messages[kind].code(c, m)
-	b, end = c.appendExtension(c.buf), len(c.buf)
-	clear(c.columns)
-	*c = coder{columns: c.columns[:0]}
-	encoders.Put(c)
-	return b, end
+	return c.appendExtension(c.buf), len(c.buf)
 }
 
 // markExtended completes the message at b[start:], whose extension is b[end:].
@@ -187,7 +193,9 @@ func decode(b, extension []byte, ahead time.Duration) (Message, error) {
 	if kind >= len(messages) || messages[kind].code == nil {
 		return nil, ErrUnknownKind
 	}
-	c := &coder{buf: b, at: 1, reading: true, ahead: ahead.Milliseconds()}
+	c := coders.Get().(*coder)
+	defer c.recycle()
+	c.buf, c.at, c.reading, c.ahead = b, 1, true, ahead.Milliseconds()
 	c.readExtension(extension)
 	m := messages[kind].code(c, nil)
 	if c.err == nil && c.at != len(b) {

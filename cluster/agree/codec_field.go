@@ -261,8 +261,7 @@ func list[T any](c *coder, v *[]T, item func(*coder, *T)) {
 		if c.err != nil {
 			return
 		}
-		var x T
-		item(c, &x)
-		*v = append(*v, x)
+		*v = append(*v, *new(T))
+		item(c, &(*v)[len(*v)-1])
 	}
 }

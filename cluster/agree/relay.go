@@ -283,11 +283,23 @@ func (r *Relay) Batch(calls func()) {
 
 // Take returns what was decided since the last call.
 func (r *Relay) Take() Output {
-	clear(r.lent)
-	r.spare, r.lent, r.shown = r.lent[:0], r.shown, nil
+	if clear(r.lent); r.lent != nil {
+		r.spare = r.lent[:0]
+	}
+	r.lent, r.shown = r.shown, nil
 	out := r.out
 	r.out = Output{}
 	return out
+}
+
+// Recycle gives back the result of Take once it is carried out, so that the next one needs no
+// allocation. Calling it is optional.
+func (r *Relay) Recycle(out Output) {
+	if r.out.Messages == nil && r.out.Decisions == nil && max(cap(out.Messages), cap(out.Decisions)) <= mostSpare {
+		clear(out.Messages)
+		clear(out.Decisions)
+		r.out = Output{out.Messages[:0], out.Decisions[:0]}
+	}
 }
 
 // Busy returns how many topics keep this relay from leaving: it owns them, stands by for them, or holds events of a lost branch.

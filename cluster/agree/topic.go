@@ -420,7 +420,11 @@ func (r *Relay) flush() {
 	evictions := 0
 	for !r.batching && (len(r.dirty) > 0 || r.evictNext(&evictions)) {
 		t := r.dirty[0]
-		r.dirty = r.dirty[1:]
+		if r.dirty[0] = nil; len(r.dirty) > 1 {
+			r.dirty = r.dirty[1:]
+		} else {
+			r.dirty = r.dirty[:0] // keeps room for one
+		}
 		t.marked = false
 		if t.role == owner || t.role == sealed {
 			r.replicate(t)
