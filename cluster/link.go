@@ -88,7 +88,7 @@ type link struct {
 
 	out     linkOutput
 	in      linkInput
-	overdue *time.Timer // fires when nothing was read for pingOverdue
+	overdue *time.Timer // fires when no ping was read for pingOverdue
 
 	handling       atomic.Bool   // receive has not returned yet
 	lastHeard      atomic.Int64  // Unix nanoseconds of the last byte
@@ -118,7 +118,6 @@ func (r wireReader) Read(b []byte) (int, error) {
 	n, err := r.l.wire.Read(b)
 	if n > 0 {
 		r.l.lastHeard.Store(time.Now().UnixNano())
-		r.l.overdue.Reset(pingOverdue)
 		r.l.received.Add(uint64(n))
 		r.l.wire.traffic.received.Add(uint64(n))
 	}
@@ -256,6 +255,7 @@ func (l *link) deliver() {
 
 // handlePing answers a ping, or takes the answer to one.
 func (l *link) handlePing(clock int64) {
+	l.overdue.Reset(pingOverdue)
 	switch {
 	case clock < 0:
 		delay := l.wire.now().UnixNano() + clock

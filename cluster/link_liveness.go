@@ -9,7 +9,7 @@ import (
 // instant, and nothing polls while they are healthy.
 
 const (
-	pingOverdue  = maxSilence / 2 // of silence; then it is checked every silenceCheck
+	pingOverdue  = maxSilence / 2 // without a ping; then silence is checked every silenceCheck
 	silenceCheck = 100 * time.Millisecond
 	maxRoundTrip = 600 * time.Millisecond // a longer measurement shows a stall, not distance
 )
@@ -34,11 +34,12 @@ func (l *link) watchSilence() {
 			if now.Sub(due) > pingEvery || l.handling.Load() {
 				l.lastHeard.Store(now.UnixNano())
 			}
-			if now.UnixNano()-l.lastHeard.Load() >= int64(maxSilence) {
+			left := maxSilence - time.Duration(now.UnixNano()-l.lastHeard.Load())
+			if left <= 0 {
 				l.end(errSilent)
 				return
 			}
-			l.overdue.Reset(silenceCheck)
+			l.overdue.Reset(min(left, silenceCheck))
 		}
 	}
 }

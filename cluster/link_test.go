@@ -190,3 +190,23 @@ func TestLinkClosed(t *testing.T) {
 		t.Errorf("%d bytes wait for nobody", len(l.pending))
 	}
 }
+
+// Messages count as signs of life, and the second runs from the last one.
+func TestLinkSilenceAfterMessagesWithoutPings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wa, wb := pipes()
+		go io.Copy(io.Discard, wb)
+		const messages, pause = 4, 730 * time.Millisecond
+		go func() {
+			for range messages {
+				time.Sleep(pause)
+				io.WriteString(wb, goldenAck[1:])
+			}
+		}()
+		began := time.Now()
+		err := newLink("b", wa).run(t.Context(), func([]agree.Message) {})
+		if lasted := time.Since(began); !errors.Is(err, errSilent) || lasted != messages*pause+maxSilence {
+			t.Errorf("ended after %v: %v", lasted, err)
+		}
+	})
+}

@@ -29,11 +29,11 @@ func (w wireWriter) Write(b []byte) (int, error) {
 		w.l.wire.traffic.sent.Add(uint64(n))
 		if err == nil && w.l.out.mayBlock {
 			err = w.l.wire.flush()
+			w.l.lastTaken.Store(time.Now().UnixNano())
 		}
 		if err != nil {
 			return written, err
 		}
-		w.l.lastTaken.Store(time.Now().UnixNano())
 	}
 	return written, nil
 }
@@ -63,8 +63,7 @@ func (l *link) queue(m agree.Message) (first bool) {
 		l.text = nil
 	}
 	queued := len(l.pending) + l.long.bytes
-	stuck := time.Now().UnixNano()-l.lastTaken.Load() > int64(maxSilence)
-	slow := queued > maxPending && stuck || queued > maxBacklog
+	slow := queued > maxBacklog || queued > maxPending && time.Now().UnixNano()-l.lastTaken.Load() > int64(maxSilence)
 	l.mu.Unlock()
 	switch {
 	case len(text) > maxMessage:
