@@ -47,7 +47,7 @@ httpRoute:
   parentRefs: []    # [{name: public, namespace: gateways}]
   hostnames: []     # [events.example.com]
 
-# A core carries some 60,000 deliveries a second to viewers with a connection each. The memory limit bounds the number of viewers: see sizing.md.
+# The CPU bounds deliveries per second, and the memory limit bounds the number of viewers: see sizing.md.
 resources:
   requests: {cpu: "1", memory: 2Gi}
   limits: {memory: 2Gi}
