@@ -24,23 +24,25 @@
 // none of them.
 //
 // Publisher and Feed are for origin services. A Publisher posts events to a relay: one at a time, or thousands a second
-// over a request that stays open. With a Feed, a service serves its events itself: to relays that pull them, or to
-// browsers while there is no relay.
+// over a request that stays open (Stream) or in batches (Batcher). With a Feed, a service serves its events itself: to
+// relays that pull them, or to browsers while there is no relay.
 //
 // A service gives each user a Token, with which the user can read private topics.
 //
 // # Who owns what
 //
 // Source.Run, Source.Follow and Publisher.Publish use the caller's goroutine. A Stream owns one goroutine from the
-// first Send until Close returns. A Feed has none. Each pull of a Source has its own connection and state, so a slow or
-// broken feed affects no other.
+// first Send until Close returns, and a Batcher one while it has items to send. A Feed has none. Each pull of a Source
+// has its own connection and state, so a slow or broken feed affects no other.
 //
 // # What is promised
 //
 // A Source passes on what the origin sent: each topic in its order and each event once, or a gap. It moves the place to
 // resume from only when the Sink has committed the event. An event that a Publisher reports as published is committed
-// once, however often the connection broke. All memory is bounded: by MaxEvent and 8,192 remembered digests for each
-// connection of a Source, by Window for a Stream, by the limits of its log for a Feed.
+// once, however often the connection broke. Memory is bounded: by MaxEvent, MaxMessage, the cache of merged values and
+// 8,192 remembered digests for each pull of a Source, by Window for a Stream, by Buffer for a Batcher, and by the
+// limits of its log for a Feed.
 //
-// Not promised: that an origin whose events have no ids can be resumed. Each reconnect to such an origin makes a gap.
+// Not promised: that a stream without ids or a transform's cursor can be resumed; each reconnect to it makes a gap. Nor
+// that merged events come only once: a replayed patch is published again.
 package origin

@@ -12,8 +12,8 @@
 //
 // Damage costs only the records that it hits (frame.go), and [Journal.Load] reports whose they were.
 //
-// The data files are format 1, which every release reads. All else is in side files that the first
-// release ignores, so they may be absent or, after a rollback, out of date:
+// The data files are format 1, which every release reads. All else is in side files that release
+// 0.1.0 ignores, so they may be absent or, after a rollback, out of date:
 //
 //	index-0000000c-5be1...   the topic and the extension of each record (index.go)
 //	manifest                 the format, and which files of what size must exist (manifest.go)

@@ -28,18 +28,16 @@
 //
 // # Costs
 //
-// BenchmarkDelivery measures them, for a thousand connections with one stream each. A delivery takes 16 to 30 us of CPU, 0.6 to 0.95 of
-// what net/http3 takes with a goroutine and a channel. 2% of that is this package, 10% TryWriteAll, 20% the kernel's sendmsg; the rest is
-// quic-go, which also receives an acknowledgement for each packet. With a hundred streams a connection, which share packets, a delivery
-// takes less than 4 us.
+// BenchmarkDelivery compares them with net/http3 and a goroutine for each stream; docs/performance.md has the figures. Of a delivery, 2% is
+// this package, 10% TryWriteAll and 20% the kernel's sendmsg. The rest is quic-go, which also receives an acknowledgement for each packet.
+// Streams of one connection share packets, and cost far less.
 //
-// An event costs a client that has vanished 0.3 us, a hundredth of a delivery. The search for it costs 50 us a second at first, and 15 to 25
-// from the eighth second on, whatever is published: its packets find the connection's memory in no cache. A heartbeat takes 30 us, and a
-// probe of quic-go 150. Rarer heartbeats save nothing, because each of them puts off the next probe.
+// An event costs a client that has vanished a hundredth of a delivery. The search for that client costs more, whatever is published: its
+// packets find the connection's memory in no cache. A probe of quic-go costs five times as much as a heartbeat. Rarer heartbeats save
+// nothing, because each of them puts off the next probe.
 //
-// An idle connection takes 62 KiB of memory: 22 in quic-go's heap and 2 in that of http3, 14 for keys and what the handshake leaves in
-// crypto/tls, 1 in this package, and 20 for the stacks of five goroutines. With the allocator's overhead 80 to 88 KiB are resident, and 99
-// under load: 0.9 and 0.7 of net/http3's.
+// Of an idle connection's memory, about two fifths are the heap of quic-go and http3, a third the stacks of five goroutines, and a quarter
+// keys and what the handshake leaves in crypto/tls. This package takes 1 KiB.
 //
 // # What it promises
 //

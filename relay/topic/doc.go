@@ -18,8 +18,9 @@
 // A plain SSE stream sends runs of the ring's bytes, or their shared gzip form, without a copy, and
 // shrinks to a [Subscriber] of 48 bytes while it does.
 //
-// [Set.Run] owns the goroutines: one that frees unused memory, one for each upstream that is followed, and one for each
-// topic whose subscribers are sent away.
+// [Set.Run] owns the goroutines: one that frees unused memory, one for each upstream that is followed, one for each
+// reading of an archive, and one for each topic whose subscribers are sent away. A pace selects events and computes
+// deltas on short-lived goroutines of its own.
 //
 // The package limits the number of topics, and the caller that of subscribers. After [Set.Retain],
 // Logs that are a [Retainer], as a cluster and a mirror are, evict by age and memory on their own.

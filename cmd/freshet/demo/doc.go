@@ -24,7 +24,7 @@
 // The Origin publishes over HTTP, like any other origin. tracking.go adds a large document, for the page
 // that shows deltas.
 //
-// The data of every event begins with three fields that only the demo needs. n numbers the events of a topic
+// The data of a match or share begins with three fields that only the demo needs. n numbers the events of a topic
 // from 1 without holes. With it the page finds events that are missing, doubled or out of order, without
 // trusting the event ids. sent is the Unix time in milliseconds at which the Origin published the event. run
 // identifies the run of the Origin: n starts again with each. An event also carries the whole state of its

@@ -19,6 +19,6 @@
 // The cluster gives a relay the charge of a feed, or of a topic, under an epoch. The relay pulls until the charge changes, or until
 // the owner of a topic refuses an event because it has seen a later epoch.
 //
-// Each pull has a goroutine, and Run owns all of them. No event is lost when a pull moves to another relay: that relay asks the origin again
-// for events that may not be committed, and the owners of topics drop those that they have.
+// Each pull has a goroutine, and Run owns all of them. When a pull moves to another relay, that relay asks the origin again for events that
+// may not be committed, and the owners of topics drop those that they have. If the origin cannot resume, the topics get a gap.
 package feeds
