@@ -1,6 +1,7 @@
 package faultnet
 
 import (
+	"context"
 	"io"
 	"net"
 	"net/netip"
@@ -30,7 +31,7 @@ func newConns(nearHost, farHost *Host, near, far netip.AddrPort, there, back *pa
 	a, b := net.TCPAddrFromAddrPort(near), net.TCPAddrFromAddrPort(far)
 	end := func(h *Host, local, remote net.Addr, in, out *stream) *conn {
 		c := &conn{host: h, local: local, remote: remote, in: in, out: out, closed: make(chan struct{})}
-		c.reading.passed, c.writing.passed = make(chan struct{}), make(chan struct{})
+		_ = c.SetDeadline(time.Time{})
 		return c
 	}
 	return end(nearHost, a, b, from, to), end(farHost, b, a, to, from)
@@ -90,50 +91,40 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// deadline is a channel that is closed at a given time.
+// deadline holds a context that ends at a given time, or when the next one is set.
 type deadline struct {
 	mu     sync.Mutex // guards what follows
-	timer  *time.Timer
-	passed chan struct{}
+	ctx    context.Context
+	cancel context.CancelFunc
 }
 
 func (d *deadline) set(t time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.timer != nil {
-		d.timer.Stop()
-		d.timer = nil
+	if d.cancel != nil {
+		d.cancel()
 	}
-	select {
-	case <-d.passed:
-		d.passed = make(chan struct{})
-	default:
-	}
-	switch {
-	case t.IsZero():
-	case time.Until(t) <= 0:
-		close(d.passed)
-	default:
-		passed := d.passed
-		d.timer = time.AfterFunc(time.Until(t), func() {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			if d.passed != passed {
-				return
-			}
-			select {
-			case <-passed:
-			default:
-				close(passed)
-			}
-		})
+	if t.IsZero() {
+		d.ctx, d.cancel = context.WithCancel(context.Background())
+	} else {
+		d.ctx, d.cancel = context.WithDeadline(context.Background(), t)
 	}
 }
 
-func (d *deadline) wait() <-chan struct{} {
+// check returns the error of a read or write on c with this deadline. If there is none, it must be
+// called again once changed is closed.
+func (d *deadline) check(c *conn) (changed <-chan struct{}, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.passed
+	select {
+	case <-c.closed:
+		return nil, net.ErrClosed
+	default:
+	}
+	if d.ctx.Err() != nil {
+		return nil, os.ErrDeadlineExceeded
+	}
+	return d.ctx.Done(), nil
 }
 
 // chunk is bytes that are in flight until due.
@@ -208,16 +199,9 @@ func (s *stream) take(b []byte, f *fault) (n int, wait time.Duration, err error)
 
 func (s *stream) read(b []byte, c *conn) (int, error) {
 	for {
-		passed := c.reading.wait()
-		select {
-		case <-c.closed:
-			return 0, net.ErrClosed
-		case <-passed:
-			return 0, os.ErrDeadlineExceeded
-		default:
-		}
-		if len(b) == 0 {
-			return 0, nil
+		changed, err := c.reading.check(c)
+		if err != nil || len(b) == 0 {
+			return 0, err
 		}
 		f := s.path.state.Load()
 		n, wait, err := s.take(b, f)
@@ -234,8 +218,7 @@ func (s *stream) read(b []byte, c *conn) (int, error) {
 		case <-s.readable:
 		case <-arrival:
 		case <-f.changed:
-		case <-passed:
-		case <-c.closed:
+		case <-changed: // also when c is closed
 		}
 	}
 }
@@ -269,13 +252,9 @@ func (s *stream) send(b []byte, back *fault) (int, error) {
 func (s *stream) write(b []byte, c *conn) (int, error) {
 	sent := 0
 	for {
-		passed := c.writing.wait()
-		select {
-		case <-c.closed:
-			return sent, net.ErrClosed
-		case <-passed:
-			return sent, os.ErrDeadlineExceeded
-		default:
+		changed, err := c.writing.check(c)
+		if err != nil {
+			return sent, err
 		}
 		f := s.back.state.Load()
 		n, err := s.send(b[sent:], f)
@@ -293,8 +272,7 @@ func (s *stream) write(b []byte, c *conn) (int, error) {
 		select {
 		case <-s.writable:
 		case <-f.changed:
-		case <-passed:
-		case <-c.closed:
+		case <-changed: // also when c is closed
 		}
 	}
 }

@@ -22,7 +22,7 @@ type Host struct {
 	net  *Network
 	name string
 	addr netip.Addr
-	dead chan struct{} // closed by kill
+	dead chan struct{} // closed by kill, under mu
 
 	mu        sync.Mutex // guards what follows; not held while calling the network
 	ports     uint16     // number of ports given out
@@ -30,7 +30,6 @@ type Host struct {
 	packets   map[uint16]*packetConn
 	conns     map[*conn]bool
 	held      []func() // packets to deliver after a pause
-	killed    bool
 }
 
 // Addr returns the host's address. It is a loopback address, so that a cluster without a key may use it.
@@ -62,26 +61,27 @@ func (h *Host) Resolve(_ context.Context, host string) ([]netip.Addr, error) {
 
 // Listen listens on the host's own address. It uses only the port of address; 0 means any.
 func (h *Host) Listen(_ context.Context, network, address string) (net.Listener, error) {
-	return h.listen(network, address)
-}
-
-func (h *Host) listen(network, address string) (*listener, error) {
-	_, text, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, err
-	}
-	port, err := strconv.ParseUint(text, 10, 16)
+	_, port, err := splitAddress(address)
 	if err != nil {
 		return nil, err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	l := &listener{host: h, port: h.port(uint16(port)), accepted: make(chan *conn, backlog), closed: make(chan struct{})}
-	if h.killed || h.listeners[l.port] != nil {
+	l := &listener{host: h, port: h.port(port), accepted: make(chan *conn, backlog), closed: make(chan struct{})}
+	if h.isDead() || h.listeners[l.port] != nil {
 		return nil, &net.OpError{Op: "listen", Net: network, Addr: l.Addr(), Err: syscall.EADDRINUSE}
 	}
 	h.listeners[l.port] = l
 	return l, nil
+}
+
+func splitAddress(address string) (host string, port uint16, err error) {
+	host, text, err := net.SplitHostPort(address)
+	if err != nil {
+		return "", 0, err
+	}
+	number, err := strconv.ParseUint(text, 10, 16)
+	return host, uint16(number), err
 }
 
 // port returns want, or a free port if that is 0. mu is held.
@@ -103,11 +103,7 @@ func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, err
 }
 
 func (h *Host) dial(ctx context.Context, address string) (*conn, error) {
-	name, text, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, err
-	}
-	port, err := strconv.ParseUint(text, 10, 16)
+	name, port, err := splitAddress(address)
 	if err != nil {
 		return nil, err
 	}
@@ -126,10 +122,9 @@ func (h *Host) dial(ctx context.Context, address string) (*conn, error) {
 		return nil, syscall.EHOSTUNREACH
 	}
 	to.mu.Lock()
-	l := to.listeners[uint16(port)]
-	killed := to.killed
+	l := to.listeners[port]
 	to.mu.Unlock()
-	if l == nil || killed {
+	if l == nil || to.isDead() {
 		return nil, syscall.ECONNREFUSED
 	}
 	h.mu.Lock()
@@ -178,7 +173,7 @@ func (h *Host) waitForPath(ctx context.Context, p *path) error {
 func (h *Host) addConn(c *conn) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.killed {
+	if h.isDead() {
 		return false
 	}
 	h.conns[c] = true
@@ -193,11 +188,10 @@ func (h *Host) removeConn(c *conn) {
 
 func (h *Host) kill() {
 	h.mu.Lock()
-	if h.killed {
+	if h.isDead() {
 		h.mu.Unlock()
 		return
 	}
-	h.killed = true
 	conns := h.conns
 	h.conns = map[*conn]bool{}
 	h.held = nil

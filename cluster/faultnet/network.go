@@ -1,7 +1,9 @@
 package faultnet
 
 import (
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -144,10 +146,10 @@ func (n *Network) change(from, to []string, do func(*fault)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if from == nil {
-		from = n.names()
+		from = slices.Collect(maps.Keys(n.hosts))
 	}
 	if to == nil {
-		to = n.names()
+		to = slices.Collect(maps.Keys(n.hosts))
 	}
 	for _, a := range from {
 		for _, b := range to {
@@ -163,12 +165,4 @@ func (n *Network) change(from, to []string, do func(*fault)) {
 			close(old.changed)
 		}
 	}
-}
-
-func (n *Network) names() []string {
-	list := make([]string, 0, len(n.hosts))
-	for name := range n.hosts {
-		list = append(list, name)
-	}
-	return list
 }

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -31,20 +30,16 @@ type packet struct {
 
 // ListenPacket opens a port of the host's own address. It uses only the port of address; 0 means any.
 func (h *Host) ListenPacket(_ context.Context, network, address string) (net.PacketConn, error) {
-	_, text, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, err
-	}
-	port, err := strconv.ParseUint(text, 10, 16)
+	_, port, err := splitAddress(address)
 	if err != nil {
 		return nil, err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := &packetConn{
-		host: h, at: netip.AddrPortFrom(h.addr, h.port(uint16(port))), in: make(chan packet, packetBuffer), done: make(chan struct{}),
+		host: h, at: netip.AddrPortFrom(h.addr, h.port(port)), in: make(chan packet, packetBuffer), done: make(chan struct{}),
 	}
-	if h.killed || h.packets[c.at.Port()] != nil {
+	if h.isDead() || h.packets[c.at.Port()] != nil {
 		return nil, &net.OpError{Op: "listen", Net: network, Addr: c.LocalAddr(), Err: syscall.EADDRINUSE}
 	}
 	h.packets[c.at.Port()] = c
@@ -81,11 +76,7 @@ func (c *packetConn) SetWriteDeadline(time.Time) error { return errors.ErrUnsupp
 
 // WriteTo sends a packet. A lost packet is not an error.
 func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
-	host, text, err := net.SplitHostPort(addr.String())
-	if err != nil {
-		return 0, err
-	}
-	port, err := strconv.ParseUint(text, 10, 16)
+	host, port, err := splitAddress(addr.String())
 	if err != nil {
 		return 0, err
 	}
@@ -100,7 +91,7 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 		return len(b), nil
 	}
 	p := packet{append([]byte(nil), b...), c.at}
-	deliver := func() { c.host.deliver(p, to, uint16(port), way) }
+	deliver := func() { c.host.deliver(p, to, port, way) }
 	if late := f.randomDelay(); late > 0 {
 		time.AfterFunc(late, deliver)
 	} else {
@@ -123,9 +114,8 @@ func (h *Host) deliver(p packet, to *Host, port uint16, way *path) {
 	}
 	to.mu.Lock()
 	there := to.packets[port]
-	killed := to.killed
 	to.mu.Unlock()
-	if there == nil || killed || f.cut || h.isDead() {
+	if there == nil || to.isDead() || f.cut || h.isDead() {
 		way.lost.Add(1)
 		return
 	}
