@@ -14,7 +14,7 @@ func (l *loader) checkAdminToken() {
 	token := strings.TrimSpace(l.config.Listen.AdminToken) // a secret from a file ends in a newline
 	l.config.Listen.AdminToken = token
 	switch {
-	case strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }):
+	case token != "" && !isToken(token):
 		l.complain("listen.admin_token", "may have only printable ASCII characters, and no spaces")
 	case token != "" && len(token) < minAdminToken:
 		l.complain("listen.admin_token", fmt.Sprintf(`has %d characters, fewer than %d; "freshet key" prints a suitable one`, len(token), minAdminToken))

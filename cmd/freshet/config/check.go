@@ -219,7 +219,7 @@ func (l *loader) checkWords() {
 		c.Log.Level = "warn"
 	}
 	for i, pattern := range c.Compress.Except {
-		if strings.TrimPrefix(pattern, "!") == "" || strings.ContainsFunc(pattern, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		if strings.TrimPrefix(pattern, "!") == "" || !isToken(pattern) {
 			l.complain(fmt.Sprintf("compress.except[%d]", i), fmt.Sprintf("%q is not the name of a topic, or one with * for any characters", pattern))
 		}
 	}
@@ -228,16 +228,13 @@ func (l *loader) checkWords() {
 			l.complain(fmt.Sprintf("cors.origins[%d]", i), fmt.Sprintf("%q is not an origin: write it like https://example.com, or *", origin))
 		}
 	}
-	for _, w := range []struct {
-		key, word string
-		known     []string
-	}{
-		{"log.level", c.Log.Level, []string{"debug", "info", "warn", "error"}},
-		{"log.format", c.Log.Format, []string{"text", "json"}},
-	} {
-		if !slices.Contains(w.known, w.word) {
-			l.complain(w.key, fmt.Sprintf("%q is not one of %s", w.word, strings.Join(w.known, ", ")))
-		}
+	l.checkOneOf("log.level", c.Log.Level, "debug", "info", "warn", "error")
+	l.checkOneOf("log.format", c.Log.Format, "text", "json")
+}
+
+func (l *loader) checkOneOf(key, word string, choices ...string) {
+	if !slices.Contains(choices, word) {
+		l.complain(key, fmt.Sprintf("%q is not one of %s", word, strings.Join(choices, ", ")))
 	}
 }
 

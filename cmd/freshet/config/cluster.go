@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -90,13 +89,11 @@ func (l *loader) checkCluster() {
 		switch {
 		case len(w.text) > w.most:
 			l.complain(w.key, fmt.Sprintf("has %d characters, more than %d", len(w.text), w.most))
-		case strings.ContainsFunc(w.text, func(r rune) bool { return r <= ' ' || r > '~' }):
+		case w.text != "" && !isToken(w.text):
 			l.complain(w.key, fmt.Sprintf("%q is not one word of visible ASCII characters", w.text))
 		}
 	}
-	if roles := []string{"any", "hub", "edge"}; !slices.Contains(roles, c.Role) {
-		l.complain("cluster.role", fmt.Sprintf("%q is not one of %s", c.Role, strings.Join(roles, ", ")))
-	}
+	l.checkOneOf("cluster.role", c.Role, "any", "hub", "edge")
 	for i, address := range c.Join {
 		if err := checkPeer(address); err != nil {
 			l.complain(fmt.Sprintf("cluster.join[%d]", i), err.Error())

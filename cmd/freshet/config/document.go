@@ -115,9 +115,9 @@ func (d *document) value(path string, node *yaml.Node, v reflect.Value) {
 	case *[]Step:
 		list(d, path, node, target, d.step)
 	case *[]KeyPair:
-		*target = d.keyPairs(path, node)
+		*target = sections[KeyPair](d, path, node)
 	case *[]View:
-		*target = d.views(path, node)
+		*target = sections[View](d, path, node)
 	case **Rules:
 		*target = d.rules(path, node)
 	case *[]Token:
@@ -160,6 +160,15 @@ func list[T any](d *document, path string, node *yaml.Node, target *[]T, read fu
 		d.origin[itemPath] = d.place(item)
 		*target = append(*target, read(itemPath, item))
 	}
+}
+
+// sections reads a list of structs. An empty list is nil, like the default.
+func sections[T any](d *document, path string, node *yaml.Node) (all []T) {
+	list(d, path, node, &all, func(path string, item *yaml.Node) (section T) {
+		d.section(path, item, reflect.ValueOf(&section).Elem())
+		return section
+	})
+	return all
 }
 
 func (d *document) feed(path string, node *yaml.Node) Feed {

@@ -38,9 +38,8 @@ func appendKeys(list []key, path string, v reflect.Value) []key {
 // fields yields the fields of the struct v that have a key, with their names.
 func fields(v reflect.Value) func(yield func(string, reflect.Value) bool) {
 	return func(yield func(string, reflect.Value) bool) {
-		for i := range v.NumField() {
-			name, ok := v.Type().Field(i).Tag.Lookup("key")
-			if ok && !yield(name, v.Field(i)) {
+		for field, value := range v.Fields() {
+			if name, ok := field.Tag.Lookup("key"); ok && !yield(name, value) {
 				return
 			}
 		}

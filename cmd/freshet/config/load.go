@@ -83,8 +83,7 @@ func (l *loader) where(key string) string {
 func (l *loader) file(path string, environ []string) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		var cause *fs.PathError
-		if errors.As(err, &cause) {
+		if cause, ok := errors.AsType[*fs.PathError](err); ok {
 			err = cause.Err
 		}
 		l.problems = append(l.problems, Problem{Where: path, Text: "cannot be read: " + err.Error()})

@@ -14,15 +14,8 @@ type Problem struct {
 
 // String is the problem in one line.
 func (p Problem) String() string {
-	var b strings.Builder
-	for _, part := range []string{p.Where, p.Key} {
-		if part != "" {
-			b.WriteString(part)
-			b.WriteString(": ")
-		}
-	}
-	b.WriteString(p.Text)
-	return b.String()
+	place := slices.DeleteFunc([]string{p.Where, p.Key}, func(part string) bool { return part == "" })
+	return strings.Join(append(place, p.Text), ": ")
 }
 
 // Problems is every mistake that [Load] found, in the order of the layers.

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 	"time"
 
@@ -43,11 +42,7 @@ func (r *Rules) List() []Rule {
 
 // rules reads a list of rules. An empty list is nil, like the default.
 func (d *document) rules(path string, node *yaml.Node) *Rules {
-	var rules []Rule
-	list(d, path, node, &rules, func(path string, item *yaml.Node) (rule Rule) {
-		d.section(path, item, reflect.ValueOf(&rule).Elem())
-		return rule
-	})
+	rules := sections[Rule](d, path, node)
 	if len(rules) == 0 {
 		return nil
 	}
@@ -127,7 +122,7 @@ func withinIfSet[T ~int | ~int64](l *loader, key string, value *T, least, most T
 
 // checkChoice normalizes a word, which must be empty or one of the choices.
 func (l *loader) checkChoice(key string, word *string, choices ...string) {
-	if *word = strings.ToLower(strings.TrimSpace(*word)); *word != "" && !slices.Contains(choices, *word) {
-		l.complain(key, fmt.Sprintf("%q is not one of %s", *word, strings.Join(choices, ", ")))
+	if *word = strings.ToLower(strings.TrimSpace(*word)); *word != "" {
+		l.checkOneOf(key, *word, choices...)
 	}
 }

@@ -4,11 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
-	"reflect"
 	"regexp"
 	"strings"
-
-	"go.yaml.in/yaml/v3"
 )
 
 // A KeyPair names the PEM files of a certificate chain and its private key.
@@ -31,19 +28,8 @@ func (t TLS) On() bool {
 	return t.Cert != "" || t.SelfSigned.On || len(t.Certificates) > 0 || len(t.ACME.Domains) > 0
 }
 
-func (d *document) keyPairs(path string, node *yaml.Node) (pairs []KeyPair) {
-	list(d, path, node, &pairs, func(path string, item *yaml.Node) (pair KeyPair) {
-		d.section(path, item, reflect.ValueOf(&pair).Elem())
-		return pair
-	})
-	if len(pairs) == 0 {
-		return nil
-	}
-	return pairs
-}
-
 func parseKeyPairs(text string) ([]KeyPair, error) {
-	return parseYAML(text, "certificates", "[{cert: a.pem, key: a.key}]", (*document).keyPairs)
+	return parseYAML(text, "certificates", "[{cert: a.pem, key: a.key}]", sections[KeyPair])
 }
 
 func (l *loader) checkKeyPairs() {

@@ -3,12 +3,9 @@ package config
 import (
 	"cmp"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
-
-	"go.yaml.in/yaml/v3"
 
 	"freshet/origin/sse"
 )
@@ -48,16 +45,8 @@ func includes(a, b string) bool {
 
 func overlap(a, b string) bool { return includes(a, b) || includes(b, a) }
 
-func (d *document) views(path string, node *yaml.Node) (views []View) {
-	list(d, path, node, &views, func(path string, item *yaml.Node) (view View) {
-		d.section(path, item, reflect.ValueOf(&view).Elem())
-		return view
-	})
-	return views
-}
-
 func parseViews(text string) ([]View, error) {
-	return parseYAML(text, "views", "[{match: quotes/*, prefix: slow/, every: 30s}]", (*document).views)
+	return parseYAML(text, "views", "[{match: quotes/*, prefix: slow/, every: 30s}]", sections[View])
 }
 
 // checkViews checks all but the programs, which are compiled when the views are opened.
