@@ -1,6 +1,7 @@
 package ringbuf
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"slices"
@@ -66,15 +67,9 @@ const (
 
 // NewDeflater returns an error if a field of c is invalid.
 func NewDeflater(c Compression) (*Deflater, error) {
-	if c.Level == 0 {
-		c.Level = 7
-	}
-	if c.Window == 0 {
-		c.Window = 4096
-	}
-	if c.Memory == 0 {
-		c.Memory = 64 << 20
-	}
+	c.Level = cmp.Or(c.Level, 7)
+	c.Window = cmp.Or(c.Window, 4096)
+	c.Memory = cmp.Or(c.Memory, 64<<20)
 	switch {
 	case c.Level < 1 || c.Level > 9:
 		return nil, fmt.Errorf("ringbuf: compression level is %d, not between 1 and 9", c.Level)

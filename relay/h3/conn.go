@@ -1,8 +1,10 @@
 package h3
 
 import (
+	"cmp"
 	"container/list"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,13 +84,7 @@ func (s *Server) open(q *quic.Conn) {
 
 // pick returns the loop with the fewest connections.
 func (s *Server) pick() *loop {
-	best := s.loops[0]
-	for _, l := range s.loops[1:] {
-		if l.conns.Load() < best.conns.Load() {
-			best = l
-		}
-	}
-	return best
+	return slices.MinFunc(s.loops, func(a, b *loop) int { return cmp.Compare(a.conns.Load(), b.conns.Load()) })
 }
 
 // waitForHandshake waits for the end of the handshake, and reports whether the connection may stay. Only then the client's address is
@@ -181,13 +177,10 @@ func (s *Server) sweep(ctx context.Context) {
 		if draining {
 			every = 50 * time.Millisecond
 		}
-		timer := time.NewTimer(every)
 		select {
-		case <-timer.C:
+		case <-time.After(every):
 		case <-s.admission.drainBegins():
-			timer.Stop()
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		}
 		s.sweepOnce(draining)

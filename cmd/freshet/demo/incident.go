@@ -2,6 +2,7 @@ package demo
 
 import (
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -161,13 +162,7 @@ func (m *match) pick(s *side, weight func(player) float64) player {
 }
 
 func without(players []player, p player) []player {
-	kept := make([]player, 0, len(players))
-	for _, q := range players {
-		if q.number != p.number {
-			kept = append(kept, q)
-		}
-	}
-	return kept
+	return slices.DeleteFunc(slices.Clone(players), func(q player) bool { return q.number == p.number })
 }
 
 // fill picks one of the lines, and replaces {player}, {team} and {other} in it.

@@ -140,27 +140,18 @@ func statusOf(process *child.Process, before RelayStatus) RelayStatus {
 			status.Subscribers = int(metrics["freshet_relay_subscribers"])
 		}
 	})
-	roles := make([]string, len(Topics))
+	answers := make([]struct{ Role string }, len(Topics))
+	errs := make([]error, len(Topics))
 	for i, topic := range Topics {
-		asking.Go(func() {
-			var at struct{ Role string }
-			switch err := admin.Get(ctx, process.URL("admin"), "/cluster/topics/"+topic, &at); {
-			case err == nil:
-				roles[i] = at.Role
-			case slices.Contains(before.Owns, topic):
-				roles[i] = "owner"
-			case slices.Contains(before.StandsBy, topic):
-				roles[i] = "standby"
-			}
-		})
+		asking.Go(func() { errs[i] = admin.Get(ctx, process.URL("admin"), "/cluster/topics/"+topic, &answers[i]) })
 	}
 	asking.Wait()
 	status.Owns, status.StandsBy = []string{}, []string{}
 	for i, topic := range Topics {
-		switch roles[i] {
-		case "owner": // not "sealed": that relay is giving the topic away
+		switch role, silent := answers[i].Role, errs[i] != nil; {
+		case role == "owner", silent && slices.Contains(before.Owns, topic): // not "sealed": that relay is giving the topic away
 			status.Owns = append(status.Owns, topic)
-		case "standby":
+		case role == "standby", silent && slices.Contains(before.StandsBy, topic):
 			status.StandsBy = append(status.StandsBy, topic)
 		}
 	}

@@ -1,8 +1,11 @@
 package demo
 
 import (
+	"cmp"
 	"fmt"
+	"hash/fnv"
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -83,12 +86,7 @@ func NewShow(seed uint64) *Show {
 
 // Next returns what happens next, which may be nothing, and when, counted from the start of the show.
 func (s *Show) Next() (time.Duration, []Message) {
-	next := s.sources[0]
-	for _, other := range s.sources[1:] {
-		if other.at < next.at {
-			next = other
-		}
-	}
+	next := slices.MinFunc(s.sources, func(a, b *source) int { return cmp.Compare(a.at, b.at) })
 	at := next.at
 	messages, wait := next.step(at)
 	next.at += wait
@@ -98,11 +96,9 @@ func (s *Show) Next() (time.Duration, []Message) {
 // newRand returns a random generator for one source. Each has its own, so that a change to one source does
 // not change the others.
 func newRand(seed uint64, name string, i int) *rand.Rand {
-	h := uint64(14695981039346656037) // FNV-1a
-	for _, c := range []byte(fmt.Sprintf("%s/%d", name, i)) {
-		h = (h ^ uint64(c)) * 1099511628211
-	}
-	return rand.New(rand.NewPCG(seed, h))
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%s/%d", name, i)
+	return rand.New(rand.NewPCG(seed, h.Sum64()))
 }
 
 // A pitch plays one match after another.
