@@ -7,6 +7,7 @@ const (
 	tagNoteReusedIDs  tag = 3
 	tagOfferPartial   tag = 4
 	tagOfferReusedIDs tag = 5
+	tagNoteMerged     tag = 6
 )
 
 func (c *coder) original(o *Original) {
@@ -24,6 +25,7 @@ func (c *coder) mergeNote(n *Note) {
 		c.original(&n.Value.Original)
 	})
 	c.optional(tagNoteReusedIDs, &n.ReusedIDs)
+	c.optional(tagNoteMerged, &n.Merged)
 }
 
 func (c *coder) offer(m *Offer) {

@@ -25,8 +25,8 @@ type (
 		Entries []Entry
 		Route   func(Place) Route
 	}
-	// Merged says that events of a lost branch have a place in the log that is shown, or soon will be. A subscriber whose Place has a
-	// Lost part may have seen them, and goes on where Route says.
+	// Merged says that events of a lost branch have a place in the log that is shown, or soon will be, or that they never will. A
+	// subscriber whose Place has a Lost part may have seen them, and goes on where Route says.
 	Merged struct {
 		Topic string
 		Route func(Place) Route

@@ -83,6 +83,8 @@
 //  3. When all have a place, the relay replaces the log that it shows. Each subscriber goes on in the new log, without the events that it
 //     has seen already (log_route.go).
 //
+// If the branch dies with its relays instead, subscribers that have read it get a gap and the state (merge_abandoned.go).
+//
 // # What is promised
 //
 //  1. An event is shown, and its publisher answered, only when owner and standby both hold it. The exception is an owner that has no other

@@ -13,6 +13,7 @@ type Note struct {
 	Branch   Branch   // if Branch.Epoch is not zero
 	OriginID string   // if it is not empty: of the event at Alias.Seq
 	Vanished Position // see Log.noteVanished
+	Merged   Position // see Log.noteMerged
 
 	Value     MergedValue // if Value.Seq is not zero
 	ReusedIDs bool        // see ids.go
@@ -123,6 +124,9 @@ func (l *Log) allNotes(seq uint64) []Note {
 	for _, p := range l.rare.vanishedFrom() {
 		notes = append(notes, Note{Vanished: p})
 	}
+	for _, p := range l.rare.mergedEnds() {
+		notes = append(notes, Note{Merged: p})
+	}
 	if before := l.lostBefore(); before > 0 {
 		notes = append(notes, Note{LostBefore: before})
 	}
@@ -148,6 +152,8 @@ func (l *Log) apply(notes []Note) (placed bool) {
 			l.noteGone(goneEvent{n.Alias.Seq, n.OriginID})
 		case n.Vanished.Seq != 0:
 			l.noteVanished(n.Vanished)
+		case n.Merged.Seq != 0:
+			l.noteMerged(n.Merged)
 		case n.LostBefore != 0:
 			l.markPartial(n.LostBefore - 1)
 		case n.Value.Seq != 0:

@@ -9,6 +9,7 @@ import (
 // rarities is what only few logs have, or few entries of a log. A nil one is empty.
 type rarities struct {
 	vanished []Position          // see Log.noteVanished
+	merged   []Position          // see Log.noteMerged; never changed in place
 	placed   []Alias             // where entries stood on lost branches, ascending by Seq
 	at       map[Position]uint64 // the same, by former position
 	odd      []oddEntry          // ascending by seq

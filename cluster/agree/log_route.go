@@ -29,7 +29,8 @@ type router struct {
 	spans               Lineage
 	lost                []Branch
 	base, visible, head uint64
-	vanished            []Position
+	vanished, merged    []Position
+	keyed               bool
 	placed              []Alias       // where entries stood on lost branches, ascending by Seq; also of entries that are not visible yet
 	values              []MergedValue // the kept entries that are merged and have a key
 	evictedValue        uint64        // the newest such entry that is evicted; 0 = none
@@ -53,15 +54,20 @@ func (l *Log) router() *router {
 		placed:       slices.Clone(l.rare.aliases(l.base, l.head())),
 		values:       slices.Clone(l.rare.originalsUpTo(l.head())[len(l.rare.originalsUpTo(l.base)):]),
 		evictedValue: l.rare.newestOriginal(l.base),
+		merged:       l.rare.mergedEnds(),
+		keyed:        l.hasKeys(),
 	}
 }
 
 // routeAttached returns the routes of subscribers that are here, for when the log is replaced or learns where events of a lost branch
 // stand.
-func (l *Log) routeAttached() func(Place) Route {
+func (l *Log) routeAttached() func(Place) Route { return l.reroute(false) }
+
+// reroute is routeAttached. overdue says that no further merge is expected.
+func (l *Log) reroute(overdue bool) func(Place) Route {
 	c := l.router()
 	c.attached = true
-	return c.route
+	return func(p Place) Route { return c.abandon(p, c.route(p), overdue) }
 }
 
 // routeID returns the route of a client that comes with an id: one from an origin, or the text of a Place.

@@ -3,6 +3,7 @@ package agree
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"freshet/ringbuf"
 )
@@ -161,6 +162,12 @@ func (r *Relay) merge(t *topic, m Offer) []Adoption {
 		default:
 			values.late(&e)
 			places[i].At = r.appendLate(t, e)
+		}
+	}
+	for _, e := range slices.Backward(m.Entries) { // so each epoch takes one note
+		l.noteMerged(e.Position)
+		for _, p := range e.Former {
+			l.noteMerged(p)
 		}
 	}
 	if ambiguous || values.uncertain {

@@ -49,8 +49,7 @@ func (r *Relay) View(now time.Time, members []Member) {
 		told[m.Name] = true
 		p := r.peers[m.Name]
 		if p == nil {
-			p = &peer{}
-			r.peers[m.Name] = p
+			p = r.addPeer(Member{Name: m.Name})
 		}
 		if m.State.Active() && !p.State.Active() {
 			p.since = r.now
@@ -76,8 +75,7 @@ func (r *Relay) LinkUp(now time.Time, name string) {
 	r.set(now)
 	p := r.peers[name]
 	if p == nil { // gossip has not reported it yet
-		p = &peer{Member: Member{Name: name, State: Starting}}
-		r.peers[name] = p
+		p = r.addPeer(Member{Name: name, State: Starting})
 	}
 	p.link, p.via, p.asking, p.since = linkUp, "", 0, r.now
 	r.endDetours(name)
@@ -99,8 +97,15 @@ func (r *Relay) LinkDown(now time.Time, name string) {
 // forgetPeer drops a relay that is no longer here.
 func (r *Relay) forgetPeer(p *peer) {
 	if delete(r.peers, p.Name); p.State != Draining {
-		r.lastLost = r.now
+		r.lastLost, r.vacancies = r.now, append(r.vacancies, r.now)
 	}
+}
+
+// addPeer adds a relay that is new here. It fills a vacancy under any name, since a relay's
+// replacement need not have its name.
+func (r *Relay) addPeer(m Member) *peer {
+	r.peers[m.Name], r.vacancies = &peer{Member: m}, r.vacancies[:max(0, len(r.vacancies)-1)]
+	return r.peers[m.Name]
 }
 
 // resetLink follows a change of the connection to a relay: what was under way with it begins again.

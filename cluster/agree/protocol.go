@@ -23,7 +23,7 @@ func (p *peer) protocol() uint8 {
 // Member.MaxProtocol applies.
 func (r *Relay) Negotiated(name string, protocol uint8) {
 	if r.peers[name] == nil {
-		r.peers[name] = &peer{Member: Member{Name: name, State: Starting}}
+		r.addPeer(Member{Name: name, State: Starting})
 	}
 	r.peers[name].negotiated, r.peers[name].declared = protocol, 0
 }

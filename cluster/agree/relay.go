@@ -56,6 +56,7 @@ type Relay struct {
 	transits    map[transit]uint64 // detours between others that lead over this relay, with their numbers
 	detourDue   instant            // when to try again to make a detour; zero: never
 	lastLost    instant            // when a relay last disappeared without having said that it leaves; zero: none has
+	vacancies   []instant          // the same for each such relay that has not come back or been replaced, ascending
 
 	surveyed   map[string]Surveyed // each relay's latest answer; see Unsafe
 	surveyedAt uint64              // views when surveyed was last emptied

@@ -76,7 +76,10 @@ func (r *Relay) resumeAt(t *topic, s *resume, route Route) {
 			r.shareResumes(t)
 		}
 	}
-	if route.Vanished && l.ring != nil && l.ring.HasKeys() {
+	if !byOrigin {
+		route = r.abandonAtResume(t, s, route)
+	}
+	if route.Vanished && l.hasKeys() {
 		// A state follows the gap and replaces what the client knew, so it needs every later event.
 		route = Route{After: route.After, Vanished: true}
 	}

@@ -29,6 +29,7 @@ type scenario struct {
 	ticket  uint64
 	answer  Result
 	route   *Route
+	reroute map[string]func(Place) Route // of the last Merged, by relay
 	notices []string
 	epochs  map[string]uint64 // of the last Ownership, by topic
 }
@@ -124,6 +125,8 @@ func (s *scenario) deliver() {
 					s.answer = d.Result
 				case Resumed:
 					s.route = &d.Route
+				case Merged:
+					put(&s.reroute, name, d.Route)
 				case Notice:
 					s.notices = append(s.notices, name+" "+d.Name)
 				case Ownership:

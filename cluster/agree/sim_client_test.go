@@ -276,11 +276,11 @@ func (s *subscriber) follow(rt Route, came bool) {
 	case s.place.Lost != (Position{}) && rt.Lost != (Position{}) && rt.Lost != s.place.Lost && !l.has(s.place.Lost):
 		s.addTransition(thirdBranch)
 	}
-	if rt.Vanished && s.origin {
+	if rt.Vanished && came && s.origin {
 		s.w.check.ambiguous(s, l)
 		s.addTransition(toldOfAmbiguity)
 	} else if rt.Vanished {
-		s.w.check.vanished(s)
+		s.w.check.vanished(s, came)
 		s.addTransition(fromUnknownBranch)
 		s.addTransition(toldOfLoss)
 	}

@@ -51,11 +51,14 @@ func (d disk) restore(r *Relay, now time.Time) {
 
 // vanished is called when a client is told that the last event which it saw is lost for good. That is right only if no relay within reach
 // has the event.
-func (c *checker) vanished(s *subscriber) {
+func (c *checker) vanished(s *subscriber, came bool) {
 	c.gaps++
 	saw, err := ringbuf.ParsePlace(s.id) // the event may stand elsewhere by now
-	if err != nil {
+	if err != nil || !came {
 		saw = s.place
+	}
+	if _, here := s.node.r.topics[s.topic].log.find(saw.At); here && saw.Lost != (Position{}) {
+		saw.At = saw.Lost // it is told about the other branch that it has read
 	}
 	for _, n := range c.w.nodes {
 		if t := n.topicOf(s.topic); t != nil && c.w.connectedFor(s.node, n) > 6*time.Second {

@@ -30,6 +30,7 @@ type topic struct {
 	filled          bool   // is counted in Relay.filled
 	open, pinned    bool   // wanted by subscribers here; by this relay itself
 	unmergedPartial bool   // see Offer.Partial
+	awaitsMerge     bool   // subscribers here may have read an unmerged branch; see merge_abandoned.go
 	opened          bool   // this process was told Opened
 	over            Ending // this process was told Over
 
@@ -182,6 +183,7 @@ func (r *Relay) announce(t *topic) {
 	}
 	r.expire(t)
 	r.expireKeys(t)
+	r.abandonBranches(t)
 	r.checkState(t)
 	r.account(t)
 	if t.filled == t.empty() {
@@ -304,6 +306,7 @@ func (r *Relay) apply(t *topic, notes []Note) {
 // merged tells this process that the log has learned where events of a lost branch stand.
 func (r *Relay) merged(t *topic, l *Log) {
 	if l == t.log {
+		t.awaitsMerge = true // this route may replace one that a subscriber has not followed yet
 		r.decide(Merged{t.name, l.routeAttached()})
 	}
 }
@@ -399,7 +402,7 @@ func (r *Relay) showStaged(t *topic) {
 		t.outbox.last = Position{}
 	}
 	t.log, t.staged, t.unmerged, t.placed, t.offer = l, nil, nil, nil, nil
-	t.unmergedPartial = false
+	t.unmergedPartial, t.awaitsMerge = false, true
 	r.decide(Replace{
 		Topic: t.name, Log: l.visibleRing(), Base: l.position(l.base), Entries: l.after(l.base, l.visible),
 		Route: l.routeAttached(),

@@ -111,19 +111,22 @@ func (s *Set) LogTrimmed(name string) {
 	s.limitMemory()
 }
 
-// LogMerged is called when events of a lost branch were merged into a topic's log. Subscribers that were on that branch
-// continue where route says.
+// LogMerged is called when events of a lost branch were merged into a topic's log, or never will be. Subscribers that
+// were on that branch continue where route says.
 func (s *Set) LogMerged(name string, route func(ringbuf.Place) ringbuf.Route) {
 	t := s.kept(name)
 	if t == nil {
 		return
 	}
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	t.catchups.linearAfter.Store(math.MaxUint64)
 	// A reader that has not followed an earlier redirect yet will have a catchup when it does.
 	if log := t.log.Load(); t.complete.Load() && (t.catchups.any() || len(log.redirects) > 0) {
 		t.log.Store(log.next(log.ring, &redirect{ring: log.ring, merged: true, route: route}))
+	}
+	t.mu.Unlock()
+	if t.catchups.any() { // a route may owe them a gap, and no event need follow
+		t.audience.wake()
 	}
 }
 

@@ -556,3 +556,30 @@ func TestManyMerges(t *testing.T) {
 	}
 	hopper.Close(nil)
 }
+
+// A subscriber whose branch is abandoned gets a gap and the state, though no event follows.
+func TestLogAbandonsABranch(t *testing.T) {
+	logs := newFakeLogs()
+	r := newTestSet(t, Config{Logs: logs})
+	value := at(3, 1, "k2")
+	value.Body = []byte("key: k\ndata: k2\n")
+	logs.rings["t"] = ringbuf.New(ringbuf.Limits{Keys: 10}, ringbuf.Position{Epoch: 3})
+	logShow(r, "t", []placed{value})
+	logOpened(r, "t", value.at)
+	logs.resume = func(string, string) (ringbuf.Route, error) {
+		return ringbuf.Route{After: 1, Lost: ringbuf.Position{Epoch: 2, Seq: 3}, Missing: true}, nil
+	}
+	s := join(t, r, "t", Start{After: "2-3~3-1"})
+	defer s.Close(nil)
+	pull(s, 1000)
+	woken := make(push.Signal, 1)
+	r.kept("t").fanout(push.NewBlocking(time.Hour, time.Hour), nil).(*push.Wakers).Add(woken)
+	r.LogMerged("t", func(p ringbuf.Place) ringbuf.Route { return ringbuf.Route{After: p.At.Seq, Vanished: true} })
+	select {
+	case <-woken:
+	case <-time.After(time.Minute):
+		t.Fatal("the subscriber was not woken")
+	}
+	stream, _ := pull(s, 1000)
+	wantScript(t, stream, "gap unknown", "state", "k2")
+}
