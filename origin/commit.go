@@ -125,7 +125,7 @@ func (p *pull) settle(ctx context.Context, g group, w written) error {
 		if status == http.StatusGone {
 			for i := range left {
 				p.repeats.add(g.topic, &left[i]) // skip it when the origin sends it again
-				p.drop(droppedEnded, fmt.Errorf("the topic %s has ended", g.topic))
+				p.drop(droppedEnded, w.err)
 			}
 			if p.topic != "" {
 				return errTopicEnded

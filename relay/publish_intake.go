@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"freshet/origin/sse"
@@ -29,8 +30,8 @@ func (r *Relay) Intake(commit CommitFeed) *Intake { return &Intake{r, commit} }
 // about the invalid one. The id is that of the last event: its own if that is usable and no other event of the topic
 // has it, else its position.
 func (in *Intake) Append(ctx context.Context, topic string, events []sse.Event) (committed int, id string, err error) {
-	if _, err := sse.ParsePublishedTopic(topic); err != nil {
-		return 0, "", fieldProblem(err)
+	if err := in.checkTopic(topic); err != nil {
+		return 0, "", err
 	}
 	entries := make([]ringbuf.Entry, 0, len(events))
 	var refused error
@@ -50,6 +51,17 @@ func (in *Intake) Append(ctx context.Context, topic string, events []sse.Event) 
 	return len(entries), id, refused
 }
 
+// checkTopic refuses a view's output like an ended topic, which owes its subscribers no gap.
+func (in *Intake) checkTopic(topic string) error {
+	if _, err := sse.ParsePublishedTopic(topic); err != nil {
+		return fieldProblem(err)
+	}
+	if in.relay.topics.IsDerived(topic) {
+		return newProblem(http.StatusGone, "the topic %s is the output of a view", topic)
+	}
+	return nil
+}
+
 func (in *Intake) entry(topic string, e sse.Event) (entry ringbuf.Entry, err error) {
 	if e.Control() {
 		return entry, badField("event", "events of type %s are not passed on", clip(e.Type))
@@ -64,8 +76,8 @@ func (in *Intake) entry(topic string, e sse.Event) (entry ringbuf.Entry, err err
 // Gap tells all subscribers of the topic that its origin has lost events here. The gap is an event of the topic, so
 // that a replay has it, too. See topic.Set.OriginGap.
 func (in *Intake) Gap(ctx context.Context, topic, lastEventID, oldestID string) error {
-	if _, err := sse.ParsePublishedTopic(topic); err != nil {
-		return fieldProblem(err)
+	if err := in.checkTopic(topic); err != nil {
+		return err
 	}
 	body, err := in.relay.topics.OriginGap(topic, lastEventID, oldestID).AppendBody(nil)
 	if err != nil {

@@ -3,15 +3,13 @@ package topic
 import (
 	"slices"
 	"strings"
-
-	"freshet/origin/sse"
 )
 
 // A Derivation names topics that the relay writes itself, from other topics.
 type Derivation struct {
 	// Outputs is a topic, or any prefix followed by "*". Clients may not publish there.
 	Outputs string
-	// The topic Prefix+NAME has the outages of each NAME that Match selects. Prefix "" = none has.
+	// The topic Prefix+NAME has the outages of each NAME that Match selects. Prefix "" = Outputs has them all.
 	Match, Prefix string
 }
 
@@ -23,10 +21,13 @@ func (s *Set) SetDerivations(list []Derivation) {
 
 // IsDerived reports whether a topic is among the Outputs of a Derivation.
 func (s *Set) IsDerived(topic string) bool {
-	return slices.ContainsFunc(s.sources.derived(), func(d Derivation) bool {
-		prefix, wild := strings.CutSuffix(d.Outputs, "*")
-		return topic == d.Outputs || wild && strings.HasPrefix(topic, prefix)
-	})
+	return slices.ContainsFunc(s.sources.derived(), func(d Derivation) bool { return includes(d.Outputs, topic) })
+}
+
+// includes reports whether pattern a has all topics of pattern b.
+func includes(a, b string) bool {
+	prefix, wild := strings.CutSuffix(a, "*")
+	return a == b || wild && strings.HasPrefix(b, prefix)
 }
 
 func (all *sources) derived() []Derivation {
@@ -36,6 +37,20 @@ func (all *sources) derived() []Derivation {
 	return nil
 }
 
-func (d Derivation) passesOutagesOf(topic string) bool {
-	return d.Prefix != "" && sse.Matches(d.Match, topic)
+// sourcesOf returns the pattern of the topics whose outages reach a topic of another pattern; "" = none do.
+func (d Derivation) sourcesOf(pattern string) string {
+	switch {
+	case includes(pattern, d.outputOf(d.Match)):
+		return d.Match
+	case d.Prefix != "" && strings.HasPrefix(pattern, d.Prefix) && includes(d.Match, pattern[len(d.Prefix):]):
+		return pattern[len(d.Prefix):]
+	}
+	return ""
+}
+
+func (d Derivation) outputOf(source string) string {
+	if d.Prefix == "" {
+		return d.Outputs
+	}
+	return d.Prefix + source
 }

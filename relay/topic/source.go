@@ -74,8 +74,8 @@ func (s *Set) sourceChanged(pattern string) {
 		s.release(t)
 	}
 	for _, d := range s.sources.derived() {
-		if d.passesOutagesOf(pattern) {
-			s.sourceChanged(d.Prefix + pattern)
+		if includes(d.Match, pattern) {
+			s.sourceChanged(d.outputOf(pattern))
 		}
 	}
 }
@@ -98,7 +98,8 @@ func (t *topic) refreshSource() {
 	}
 }
 
-// downSince returns the earliest report that matches a topic. The caller holds mu.
+// downSince returns the earliest report that matches a topic, or else one about its sources. For a pattern,
+// it also considers each of its topics. The caller holds mu.
 func (all *sources) downSince(topic string) (since time.Time, down bool) {
 	if len(all.down) == 0 {
 		return since, false
@@ -115,8 +116,16 @@ func (all *sources) downSince(topic string) (since time.Time, down bool) {
 		match(topic[:i] + "*")
 	}
 	for _, d := range all.derived() {
-		if source, below := strings.CutPrefix(topic, d.Prefix); !down && below && d.passesOutagesOf(source) {
-			since, down = all.downSince(source)
+		if sources := d.sourcesOf(topic); !down && sources != "" {
+			since, down = all.downSince(sources)
+		}
+	}
+	if !down && strings.HasSuffix(topic, "*") {
+		for pattern := range all.down {
+			if includes(topic, pattern) {
+				match(pattern)
+				break // any will do, and there may be one for each topic
+			}
 		}
 	}
 	return since, down

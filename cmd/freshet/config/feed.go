@@ -121,6 +121,11 @@ func (l *loader) checkFeed(path string, f *Feed) {
 			l.checkTopic(path+".prefix", name)
 		}
 	}
+	for i, v := range l.config.Views {
+		if slices.ContainsFunc(append(f.AllTopics(), f.Prefix), func(name string) bool { return name != "" && includes(v.Outputs(), name) }) {
+			l.complain(path, fmt.Sprintf("writes into the output of views[%d] (%s): choose another topic or prefix", i, v.Outputs()))
+		}
+	}
 	l.checkHeaders(path+".headers", f.Headers)
 	within(l, path+".retry", f.Retry, 10*time.Millisecond, time.Hour)
 	within(l, path+".idle_timeout", f.Idle, time.Second, 24*time.Hour)

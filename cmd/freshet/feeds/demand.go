@@ -170,6 +170,9 @@ func (d *demand) charge(topic string, epoch uint64) {
 
 // template returns the source of a topic, or nil.
 func (d *demand) template(topic string) *origin.Source {
+	if d.logs != nil && d.logs.IsDerived(topic) {
+		return nil
+	}
 	return d.feeds.configured.Load().template(topic)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"freshet/origin/sse"
+	"freshet/relay/topic"
 )
 
 // Item sends an item of a topic below m/.
@@ -112,5 +113,19 @@ func TestPollExplainsTwoItemsWithOneKey(t *testing.T) {
 		s.WantCounted(map[string]float64{"dropped_events_total": 1})
 		s.WantLogged("make event_key unique", true)
 		s.WantState("t", `{"k":1,"v":2}`)
+	})
+}
+
+// A feed passes over a view's output without a gap, and a template does not pull one.
+func TestFeedsLeaveViewsAlone(t *testing.T) {
+	play(t, `feeds: [{url: "http://o/", prefix: m/}, {template: "http://o/{topic}"}]`, func(s *stage) {
+		s.relay.Topics().SetDerivations([]topic.Derivation{{Outputs: "m/today", Match: "m/games/*"}, {Outputs: "all", Match: "m/games/*"}})
+		p, output, game := s.origin.WantRequest("").Open(), s.Listen("m/today", ""), s.Listen("m/games/1", "")
+		p.Send("topic: m/today\nid: 1\ndata: 1\n\ntopic: m/games/1\nid: 2\ndata: 2\n\n")
+		output.Want()
+		game.Want("2 2")
+		s.WantLogged("m/today is the output of a view", true)
+		s.Listen("all", "")
+		s.origin.WantNone(10 * time.Second)
 	})
 }

@@ -51,7 +51,12 @@ func TestGapsReachOneTopic(t *testing.T) {
 		r.post("a/x", `{"a":1}`, "gap", `{"b":1}`)
 		r.want("all", `{"a":1}`, "gap", `{"b":1}`)
 		r.want("whole", `a/x={"a":1}`, "gap")
-		r.want("list", "a/x=emergency", "a/x=emergency")
+		r.want("list", "a/x=emergency", "gap", "a/x=emergency")
+		r.post("a/y", "1", "gap")
+		r.wantState("list", 2, true)
+		r.post("a/x", "2")
+		r.post("a/y", "2")
+		r.wantState("list", 2, false)
 	})
 }
 

@@ -36,9 +36,7 @@ func (s *source) emit(ctx context.Context, in *input) {
 			v.batch = append(v.batch, out)
 		}
 	case h.Op == ringbuf.OpControl:
-		if v.passesGaps() || in.At.Seq == 0 {
-			s.emitGap(out)
-		}
+		s.emitGap(out)
 	case v.Transform != "":
 		if err := s.transform(ctx, &h, in.Body, out); err != nil {
 			s.count(reasonTransform, err)

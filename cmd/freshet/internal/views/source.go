@@ -147,7 +147,7 @@ func (s *source) start() {
 		}
 		s.backlog = append(s.backlog, s.inputOf(&e, true))
 	}
-	if v.merges || v.passesGaps() && (ring.Partial() || ring.Outdated(nil)) {
+	if v.merges || ring.Partial() || ring.Outdated(nil) {
 		s.backlog = append(s.backlog, s.gapAt(at))
 	}
 }

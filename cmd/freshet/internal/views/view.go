@@ -57,10 +57,6 @@ type schedule struct {
 	wakeAt    time.Time // when the timer fires; zero = it does not run
 }
 
-// passesGaps reports whether a source's gap reaches the output. A gap outdates all values of a topic, so
-// a list gets those of its many sources only if it has their events themselves, or builds on them.
-func (v *view) passesGaps() bool { return v.Prefix != "" || v.Transform == "" || v.merges }
-
 // own adds or drops a source.
 func (v *view) own(log string, owner bool) {
 	v.mu.Lock()

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +17,7 @@ import (
 
 	"freshet/cluster"
 	"freshet/cmd/freshet/config"
+	"freshet/origin/sse"
 	"freshet/relay"
 	"freshet/ringbuf"
 )
@@ -304,7 +307,7 @@ func TestList(t *testing.T) {
 		r.end("m/2", false)
 		r.end("m/3", true)
 		r.post("m/4", "no object")
-		r.want("today", `m/1={"s":"on"}`, `m/2={"s":"on"}`, `m/3={"s":"on"}`, `-m/1={"s":"over"}`, `-m/2={"s":"on"}`, "-m/3=", "gap")
+		r.want("today", `m/1={"s":"on"}`, `m/2={"s":"on"}`, `m/3={"s":"on"}`, "gap", `-m/1={"s":"over"}`, `-m/2={"s":"on"}`, "-m/3=", "gap")
 		if c := r.views.Census()[0]; c.Errors[reasonTransform] != 1 || !strings.HasPrefix(c.LastError, "m/4: ") {
 			r.t.Errorf("census: %+v", c)
 		}
@@ -392,6 +395,60 @@ func TestOutagesReachOutputs(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A list is down while any of its sources is, through any chain of views.
+func TestOutagesReachLists(t *testing.T) {
+	play(t, "[{match: a/*, prefix: b/}, {match: b/a/m/*, topic: list}, {match: list, prefix: c/}, {match: c/*, topic: top}]", func(r *rig) {
+		topics := r.relay.Topics()
+		want := func(report string, down bool) {
+			for _, topic := range []string{"list", "c/list", "top"} {
+				if page := r.request("GET", "/"+topic+"?format=json", "").Body.String(); strings.Contains(page, `"down"`) != down {
+					r.t.Errorf("%s: %s has %s", report, topic, page)
+				}
+			}
+		}
+		for pattern, down := range map[string]bool{"a/m/1": true, "a/m/1*": true, "a/*": true, "*": true, "b/a/m/1": true, "a/n/1": false, "a/n*": false, "z": false} {
+			topics.SourceDown("feed", pattern, time.Now())
+			want(pattern, down)
+			topics.SourceUp("feed", pattern)
+			want("none", false)
+		}
+		topics.SourceDown("feed", "a/m/1", time.Now())
+		topics.SourceDown("feed", "a/m/2", time.Now())
+		topics.SourceUp("feed", "a/m/1")
+		want("one of two", true)
+	})
+}
+
+func TestFeedsCannotWriteIntoAnOutput(t *testing.T) {
+	play(t, "[{match: m/games/*, topic: m/today}]", func(r *rig) {
+		in := r.relay.Intake(func(_ context.Context, topic string, _ []ringbuf.Entry, _ bool) (string, error) {
+			if topic == "m/today" {
+				r.t.Error("a feed has committed to the output")
+			}
+			return "", nil
+		})
+		for topic, refused := range map[string]bool{"m/today": true, "m/games/1": false} {
+			_, _, err := in.Append(r.t.Context(), topic, []sse.Event{{Data: []byte("1")}})
+			if gapErr := in.Gap(r.t.Context(), topic, "", ""); (err != nil) != refused || (gapErr != nil) != refused {
+				r.t.Errorf("%s: %v, %v", topic, err, gapErr)
+			}
+		}
+	})
+	for feed, refused := range map[string]bool{
+		"url: http://o/, topic: list": true, "url: http://o/, prefix: b/a/x/": true, "url: http://o/, topic: [c, 'b/a/{k}']": true,
+		"template: 'http://o/{topic}', prefix: b/a/": true, "template: 'http://o/{topic}'": false, "url: http://o/, prefix: b/": false,
+	} {
+		file := filepath.Join(t.TempDir(), "freshet.yaml")
+		if err := os.WriteFile(file, []byte("views: [{match: a/*, prefix: b/}, {match: a/*, topic: list}]\nfeeds: [{"+feed+"}]"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := config.Load(config.Layers{File: file})
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "output of views[") {
+			t.Errorf("%s: %v", feed, err)
+		}
+	}
 }
 
 func TestConfigurationErrors(t *testing.T) {
