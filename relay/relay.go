@@ -95,6 +95,7 @@ func New(config Config) (*Relay, error) {
 		Retry:        r.retry,
 		Left:         r.admission.left,
 		NeedsLogin:   r.access.NeedsLogin,
+		Uncompressed: r.isUncompressed,
 		Deflater:     deflater,
 		Log:          config.Log,
 		Metrics:      config.Metrics,

@@ -232,6 +232,7 @@ func (a *arrival) answer() {
 		if failure := a.subscription.Finish(); a.refusal == nil {
 			a.refusal = a.topicRefusal(failure)
 		}
+		a.format.Gzip = a.format.Gzip && !a.subscription.IsUncompressed()
 	}
 	gone := a.request.Context().Err() != nil
 	switch {

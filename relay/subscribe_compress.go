@@ -63,12 +63,14 @@ func covers(pattern, topic string) bool {
 
 // compresses reports whether the client's stream of the topic is compressed.
 func (r *Relay) compresses(topic string, h http.Header) bool {
-	return prefersGzip(h) && !excepts(r.policy.Load().uncompressed, topic)
+	return prefersGzip(h) && !r.isUncompressed(topic, false)
 }
 
-// excepts reports whether the last pattern that matches the topic is one without "!".
-func excepts(patterns []string, topic string) (is bool) {
-	for _, pattern := range patterns {
+// isUncompressed reports whether the last pattern of Compress.Except that matches the topic is one without "!".
+// If none matches, a mirror's upstream decides.
+func (r *Relay) isUncompressed(topic string, upstream bool) bool {
+	is := upstream
+	for _, pattern := range r.policy.Load().uncompressed {
 		if name, again := strings.CutPrefix(pattern, "!"); covers(name, topic) {
 			is = !again
 		}

@@ -56,8 +56,7 @@ func (r *Relay) parseSubscription(req *http.Request, query url.Values) (wanted t
 		wanted.Parts[i] = topic.Part{Topic: name, From: starts[i]}
 	}
 	if query.Get("delta") == "true" && starts[0].Stateful && f.page == nil {
-		except := r.policy.Load().uncompressed // the length of a delta leaks as that of gzip does
-		wanted.Deltas = func(topic string) bool { return !excepts(except, topic) }
+		wanted.Deltas = func(topic string) bool { return !r.isUncompressed(topic, false) } // their length leaks, too
 	}
 	f.Gzip = f.page != nil || wanted.Shares() && !starts[0].Quiet
 	for _, name := range names {

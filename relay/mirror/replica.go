@@ -165,6 +165,7 @@ func (r *replica) setStatus(status replication.Status) {
 	} else {
 		topics.SourceUp(reportedUpstream, r.name)
 	}
+	topics.LogUncompressed(r.log, status.Uncompressed)
 	r.noteMerges(status.MergedUpTo)
 	if status.Merged {
 		topics.LogHasMerges(r.log)

@@ -99,6 +99,14 @@ func (s *Set) LogMergedUpTo(name string, seq uint64) {
 	}
 }
 
+// LogUncompressed says whether a mirror's upstream excludes a topic from compression.
+func (s *Set) LogUncompressed(name string, excluded bool) { s.keep(name).uncompressed.Store(excluded) }
+
+func (t *topic) isUncompressed() bool {
+	decide := t.set.config.Uncompressed
+	return decide != nil && decide(t.name, t.uncompressed.Load())
+}
+
 func (r *reader) oweCopy() {
 	sent, oldest, events := r.replica, r.ring.Oldest(), r.ring.Len()
 	if size := r.ring.LogBytes() + events*replication.EventOverhead; sent.backlog > 0 && size > sent.backlog {
@@ -151,7 +159,8 @@ func (r *reader) replicaStatus() replication.Status {
 		Ended:  t.ended.Load() && r.ring.Lag(r.sub.cursor) == 0,
 		Erased: t.erased.Load(),
 
-		MergedUpTo: t.catchups.mergedUpTo.Load(),
+		MergedUpTo:   t.catchups.mergedUpTo.Load(),
+		Uncompressed: t.isUncompressed(),
 	}
 	if status.Limits.Age == 0 {
 		status.Limits.Age = t.rule().Age

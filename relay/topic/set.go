@@ -36,6 +36,9 @@ type Config struct {
 	// NeedsLogin reports whether Public is no Login for a topic; nil = it always is. It must not block. Call
 	// Set.CheckLogins when its results change.
 	NeedsLogin func(topic string) bool
+	// Uncompressed reports whether a topic is sent without gzip and deltas, given that of a mirror's upstream;
+	// nil = none is. It must not block.
+	Uncompressed func(topic string, upstream bool) bool
 	// Deflater compresses events for clients that accept gzip.
 	Deflater *ringbuf.Deflater
 

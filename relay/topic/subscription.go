@@ -73,7 +73,7 @@ type Subscription struct {
 	payer   payer
 	refusal *Refusal
 
-	gap, partial bool
+	gap, partial, uncompressed bool
 }
 
 // Probe returns the Refusal that a request is certain to get, if any. It creates no topic.
@@ -163,8 +163,8 @@ func (sub *Subscription) Finish() *Refusal {
 			p.Pending.Leave()
 			p.Pending = nil
 			sub.fail(p, err)
-		} else {
-			open = true
+		} else if open = true; p.Pending.topic.isUncompressed() {
+			sub.deltas, sub.uncompressed = sub.deltas&^(1<<i), true
 		}
 	}
 	sub.payer.pay(cost, 0)
@@ -296,6 +296,9 @@ func (sub *Subscription) enter(m *merge, holder *clients.Holder, plain *Subscrib
 		sub.partial = sub.partial || r.state != nil && r.isPartial()
 	}
 }
+
+// IsUncompressed reports, after Finish, whether Config.Uncompressed excludes one of the topics.
+func (sub *Subscription) IsUncompressed() bool { return sub.uncompressed }
 
 // HasGap reports whether the stream, once made, begins with a gap.
 func (sub *Subscription) HasGap() bool { return sub.gap }

@@ -32,6 +32,8 @@ type topic struct {
 	ended    atomic.Bool
 	erased   atomic.Bool // the topic has ended, and its events were deleted
 
+	uncompressed atomic.Bool // see Set.LogUncompressed
+
 	published atomic.Bool // it has had an event; see Set.notePublished
 	watched   atomic.Bool // its log is open; written under audience.mu
 	parked    int32       // guarded by audience.mu: subscribers that need no open log; see reader.park

@@ -72,6 +72,8 @@ type Status struct {
 	Erased    bool
 
 	MergedUpTo uint64 `json:",omitempty"` // the newest event that also stood on a lost branch
+
+	Uncompressed bool `json:",omitempty"` // compress.except excludes the topic
 }
 
 // A Route says how a subscriber with an id continues in any log that contains Head.
