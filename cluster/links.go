@@ -38,6 +38,9 @@ type Links struct {
 
 	answer func(ctx context.Context, path string) (any, error) // answers questions of other relays; nil: no answers
 
+	running   context.Context // ends with the node
+	questions sync.Map        // of *questionLine, by the relay's name and address
+
 	onRefused func(from netip.Addr) // called when a connection was closed before its peer had authenticated
 
 	mu       sync.Mutex // guards peers, what is in each, records and unlinked; not held during callbacks

@@ -196,7 +196,8 @@ func (n *Node) Run(ctx context.Context) error {
 // openLinks makes the links. They hand links and messages to the protocol.
 func (n *Node) openLinks(ctx context.Context, identity *linkIdentity) {
 	n.links = &Links{
-		name: n.Name, region: n.Region, identity: identity, process: n.process, log: n.Log, uncompressed: n.uncompressed, dial: n.Network.Dial, clock: n.clock, peers: map[string]*peer{}, records: map[string]*peerRecord{},
+		running: ctx,
+		name:    n.Name, region: n.Region, identity: identity, process: n.process, log: n.Log, uncompressed: n.uncompressed, dial: n.Network.Dial, clock: n.clock, peers: map[string]*peer{}, records: map[string]*peerRecord{},
 		onUp: func(peer string) {
 			n.metrics.links.Inc()
 			protocol, features := n.links.protocol(peer), n.links.features(peer)

@@ -1,9 +1,46 @@
 package cluster
 
 import (
+	"context"
+	"net"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"freshet/cluster/faultnet"
 )
+
+type countingNetwork struct {
+	Network
+	dials atomic.Int32
+}
+
+func (n *countingNetwork) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	n.dials.Add(1)
+	return n.Network.Dial(ctx, network, address)
+}
+
+// After a failover, a merging feed asks about each of its topics.
+func TestQuestionsShareAConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, counted := newCluster(t, faultnet.New(), 1), new(countingNetwork)
+		asker := c.add("asker", func(n *Node) { counted.Network, n.Network = n.Network, counted })
+		asker.waitMembers(t, 2)
+		for range 3 {
+			before := counted.dials.Load()
+			for range 100 {
+				if _, err := askPeer[TopicStatus](t.Context(), asker.links, asker.others()[0], topicPath+"absent"); err == nil || err.Error() != "status 404" {
+					t.Fatal(err)
+				}
+			}
+			if dials := counted.dials.Load() - before; dials > 2 { // gossip may dial, too
+				t.Errorf("100 questions took %d connections", dials)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
 
 // Every relay can tell who owns a topic, even if it does not hold the topic.
 func TestTopicAnywhere(t *testing.T) {

@@ -108,15 +108,15 @@ func askPeers[T any](ctx context.Context, n *Node, peers []Member, pathFor func(
 func askPeer[T any](ctx context.Context, ls *Links, m Member, path string) (answer T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout+3*ls.roundTrip(m.Name))
 	defer cancel()
-	transport, scheme := ls.transport(ctx, m.Name)
-	defer transport.CloseIdleConnections()
-	u := url.URL{Scheme: scheme, Host: m.Link, Path: path}
+	line := ls.lineTo(m)
+	u := url.URL{Scheme: line.scheme, Host: m.Link, Path: path}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return answer, err
 	}
-	resp, err := transport.RoundTrip(req)
+	resp, err := line.transport.RoundTrip(req)
 	if err != nil {
+		ls.questions.CompareAndDelete(m.Name+" "+m.Link, line)
 		return answer, err
 	}
 	defer resp.Body.Close()
@@ -124,6 +124,30 @@ func askPeer[T any](ctx context.Context, ls *Links, m Member, path string) (answ
 		return answer, fmt.Errorf("status %d", resp.StatusCode)
 	}
 	return answer, json.NewDecoder(io.LimitReader(resp.Body, maxAnswerBytes)).Decode(&answer)
+}
+
+// A questionLine is the connection that a burst of questions to one relay shares. It is short-lived, so
+// it needs no check of its health.
+type questionLine struct {
+	transport *http.Transport
+	scheme    string
+	until     time.Time // it takes new questions
+}
+
+func (ls *Links) lineTo(m Member) *questionLine {
+	key := m.Name + " " + m.Link
+	if line, ok := ls.questions.Load(key); ok && time.Now().Before(line.(*questionLine).until) {
+		return line.(*questionLine)
+	}
+	line := &questionLine{until: time.Now().Add(askTimeout)}
+	ctx, cancel := context.WithDeadline(ls.running, line.until.Add(askTimeout+3*ls.roundTrip(m.Name)))
+	line.transport, line.scheme = ls.transport(ctx, m.Name)
+	ls.questions.Store(key, line)
+	context.AfterFunc(ctx, func() {
+		cancel()
+		ls.questions.CompareAndDelete(key, line)
+	})
+	return line
 }
 
 // serveQuestion answers askPeer.
