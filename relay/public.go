@@ -30,7 +30,7 @@ func (r *Relay) serve(e push.Engine, w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	path := req.URL.Path
-	if path != "/events" && !strings.HasPrefix(path, "/events/") {
+	if !isEventsPath(path) {
 		if r.config.PublicHealth && (path == "/healthz" || path == "/readyz") {
 			r.serveHealth(w, req)
 			return
@@ -70,6 +70,14 @@ func (r *Relay) serve(e push.Engine, w http.ResponseWriter, req *http.Request) {
 		p.allow = allMethods
 		p.write(w)
 	}
+}
+
+func isEventsPath(path string) bool { return path == "/events" || strings.HasPrefix(path, "/events/") }
+
+// isSmallPublish is netloop.Engine.Small. A stream of events is read by a goroutine of its own, and the response
+// to a batch can be long.
+func isSmallPublish(req *http.Request) bool {
+	return isEventsPath(req.URL.Path) && !isBatch(req) && !isMedia(req.Header.Get("Content-Type"), "text/event-stream")
 }
 
 // headerSize returns how many bytes the header of a request has, as HTTP/1.1 writes it.

@@ -268,22 +268,36 @@ func (r *Relay) readBody(w http.ResponseWriter, req *http.Request) ([]byte, erro
 	if problem != nil {
 		return nil, problem
 	}
-	var buf bytes.Buffer
-	if req.ContentLength > 0 {
-		buf.Grow(int(req.ContentLength) + bytes.MinRead)
-	}
-	n, err := buf.ReadFrom(io.LimitReader(text, int64(most)+1))
+	data, err := readAtMost(text, most+1, int(req.ContentLength))
 	switch {
-	case n > int64(most):
+	case len(data) > most:
 		return nil, r.eventTooLarge()
 	case err != nil:
 		return nil, cutShort(err)
 	}
 	// A file's byte order mark is not part of its text, and JSON.parse fails on it.
-	if data, marked := bytes.CutPrefix(buf.Bytes(), []byte(charset.BOM)); marked && !isMedia(req.Header.Get("Content-Type"), "application/octet-stream") {
-		return data, nil
+	if text, marked := bytes.CutPrefix(data, []byte(charset.BOM)); marked && !isMedia(req.Header.Get("Content-Type"), "application/octet-stream") {
+		return text, nil
 	}
-	return buf.Bytes(), nil
+	return data, nil
+}
+
+// readAtMost reads up to the end, or until it has most bytes. It allocates little more than
+// the expected size; -1 = unknown.
+func readAtMost(from io.Reader, most, expected int) ([]byte, error) {
+	data := make([]byte, 0, expected+1) // with room for the read that finds the end
+	for len(data) < most {
+		if len(data) == cap(data) {
+			data = slices.Grow(data, max(bytes.MinRead, len(data)))
+		}
+		n, err := from.Read(data[len(data):min(cap(data), most)])
+		if data = data[:len(data)+n]; err == io.EOF {
+			break
+		} else if err != nil {
+			return data, err
+		}
+	}
+	return data, nil
 }
 
 const (
@@ -350,8 +364,8 @@ func (r *Relay) answerPublished(w http.ResponseWriter, topic string, receipt Rec
 	}
 	r.metrics.posted(outcome)
 	recordOf(w).add(slog.String("id", receipt.ID), slog.Uint64("count", receipt.Count))
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
+	h, values := w.Header(), []string{"application/json", "no-store"} // one allocation
+	h["Content-Type"], h["Cache-Control"] = values[:1:1], values[1:]
 	w.WriteHeader(code)
 	// If this fails, the publisher repeats the request.
 	_ = json.NewEncoder(w).Encode(published{topic, receipt.ID, receipt.Count, receipt.Duplicate, incomplete})

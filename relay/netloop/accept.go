@@ -2,7 +2,6 @@ package netloop
 
 import (
 	"bufio"
-	"bytes"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -167,23 +166,13 @@ func (l *listener) sayBusy(nc net.Conn, linger time.Duration) {
 	if err != nil || request.ProtoMajor != 1 {
 		return
 	}
-	w := &bufferedResponse{head: http.Response{
-		StatusCode: http.StatusOK, ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{}, Close: true, Request: request,
-	}}
-	overload.Respond(w, request, l.engine.CORS,
+	var w bufferedResponse
+	w.reset()
+	overload.Respond(&w, request, l.engine.CORS,
 		"the relay has as many connections as limits.connections, limits.address_share or limits.handshakes allow")
-	w.head.Body, w.head.ContentLength = io.NopCloser(&w.body), int64(w.body.Len())
-	out := bufio.NewWriter(nc)
-	_ = w.head.Write(out)
-	_ = out.Flush()
+	response, _ := w.finish(false)
+	if request.Method == http.MethodHead {
+		response = response[:len(response)-len(w.body)]
+	}
+	_, _ = nc.Write(response)
 }
-
-// A bufferedResponse is the http.ResponseWriter for a connection that no server has accepted.
-type bufferedResponse struct {
-	head http.Response
-	body bytes.Buffer
-}
-
-func (w *bufferedResponse) Header() http.Header         { return w.head.Header }
-func (w *bufferedResponse) WriteHeader(status int)      { w.head.StatusCode = status }
-func (w *bufferedResponse) Write(p []byte) (int, error) { return w.body.Write(p) }

@@ -27,6 +27,10 @@ type Engine struct {
 	// DisableIOUring makes the engine write to each socket in turn, and never call io_uring, for which a seccomp
 	// filter may kill the process.
 	DisableIOUring bool
+	// Small reports whether Handler answers a POST over HTTP/1.1 in bounded time, without flushing, hijacking or Take, and without
+	// reading the body after it has returned. Such a request of at most 4 KiB bypasses net/http's server, and its context ends only
+	// with the engine. nil = none does.
+	Small func(*http.Request) bool
 	// Untaken is how many complete answers over HTTP/2 may wait for their clients to take them; 0 = 262,144. One client may have
 	// AddressShare of them. More are reset.
 	Untaken int
@@ -48,6 +52,8 @@ type Engine struct {
 	inProcess   *inProcessListener // to http1
 	requestBase context.Context    // of all requests
 	cancelBase  context.CancelCauseFunc
+	keepAlive   context.Context // ends when HTTP/1.1 connections are to close after their answer
+	endKeeping  context.CancelFunc
 
 	admission admission
 	untaken   *clients.Quota
@@ -83,6 +89,7 @@ func (e *Engine) setup() {
 		e.requests = clients.NewQueue(e.Requests, e.WaitingBytes, e.AddressShare) // a handler may wait for its client as long as Stall
 		e.admission.init(e.Proxies, e.Places, clients.NewTurns(e.Handshakes, e.AddressShare))
 		e.requestBase, e.cancelBase = context.WithCancelCause(context.Background())
+		e.keepAlive, e.endKeeping = context.WithCancel(context.Background())
 		e.http2 = &h2.Config{
 			MaxStreams:    uint32(e.Streams),
 			MaxHeaderList: uint32(e.HeaderBytes),
@@ -142,6 +149,7 @@ func (e *Engine) SetAddressShare(share float64) {
 func (e *Engine) Leave() {
 	e.setup()
 	e.http1.SetKeepAlivesEnabled(false)
+	e.endKeeping()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.leaving = true
@@ -227,6 +235,7 @@ func (e *Engine) drain() {
 	deadline, cancel := context.WithTimeout(context.Background(), e.Drain)
 	defer cancel()
 	e.tell(drainLoop{})
+	e.endKeeping()
 	_ = e.http1.Shutdown(deadline) // waits for its requests, but not for streams, which Take has taken over
 	select {
 	case <-e.admission.empty():

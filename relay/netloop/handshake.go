@@ -69,11 +69,7 @@ func (c *conn) connect(l *listener) {
 	_ = c.net.SetDeadline(time.Time{})
 	if !multiplexed {
 		c.net = quiet(c.net)
-		if c.secure != nil {
-			e.inProcess.deliver(c.secure)
-		} else {
-			e.inProcess.deliver(c)
-		}
+		c.serveHTTP1()
 		return
 	}
 	// The loop waits for the client's preface, for Engine.Handshake at most.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -20,14 +21,37 @@ const quietBytes = 4 << 10
 // work that they cause may need its preemption.
 type quietConn struct {
 	*net.TCPConn
-	raw syscall.RawConn
+	raw           syscall.RawConn
+	reads, writes quietCall
+}
+
+// A quietCall is a system call, kept with its connection so that making it allocates nothing.
+type quietCall struct {
+	number uintptr
+	try    func(fd uintptr) (done bool) // its attempt method
+
+	mu  sync.Mutex // held for the call
+	p   []byte
+	n   int
+	err error
+}
+
+func (q *quietCall) attempt(fd uintptr) (done bool) {
+	for {
+		if q.n, q.err = direct(q.number, int(fd), q.p); q.err != unix.EINTR {
+			return q.err != unix.EAGAIN
+		}
+	}
 }
 
 // quiet returns nc as a quietConn, if it is a TCP connection.
 func quiet(nc net.Conn) net.Conn {
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
-			return &quietConn{tcp, raw}
+			c := &quietConn{TCPConn: tcp, raw: raw}
+			c.reads = quietCall{number: unix.SYS_READ, try: c.reads.attempt}
+			c.writes = quietCall{number: unix.SYS_WRITE, try: c.writes.attempt}
+			return c
 		}
 	}
 	return nc
@@ -37,7 +61,7 @@ func (c *quietConn) Read(p []byte) (int, error) {
 	if len(p) == 0 || len(p) > quietBytes {
 		return c.TCPConn.Read(p)
 	}
-	n, err := c.transfer("read", c.raw.Read, unix.SYS_READ, p)
+	n, err := c.transfer("read", c.raw.Read, &c.reads, p)
 	if n == 0 && err == nil {
 		err = io.EOF
 	}
@@ -46,7 +70,7 @@ func (c *quietConn) Read(p []byte) (int, error) {
 
 func (c *quietConn) Write(p []byte) (n int, err error) {
 	if len(p) <= quietBytes {
-		if n, err = c.transfer("write", c.raw.Write, unix.SYS_WRITE, p); err != nil || n == len(p) {
+		if n, err = c.transfer("write", c.raw.Write, &c.writes, p); err != nil || n == len(p) {
 			return n, err
 		}
 	}
@@ -55,25 +79,19 @@ func (c *quietConn) Write(p []byte) (n int, err error) {
 }
 
 // transfer makes a system call once the socket is ready. Its errors are those of a net.TCPConn.
-func (c *quietConn) transfer(op string, whenReady func(func(uintptr) bool) error, call uintptr, p []byte) (int, error) {
-	var result struct {
-		n   int
-		err error
-	}
-	err := whenReady(func(fd uintptr) bool {
-		for {
-			if result.n, result.err = direct(call, int(fd), p); result.err != unix.EINTR {
-				return result.err != unix.EAGAIN
-			}
-		}
-	})
+func (c *quietConn) transfer(op string, whenReady func(func(uintptr) bool) error, call *quietCall, p []byte) (int, error) {
+	call.mu.Lock()
+	defer call.mu.Unlock()
+	call.p = p
+	err := whenReady(call.try)
+	call.p = nil
 	switch {
 	case err != nil:
 		err = errors.Unwrap(err)
-	case result.err != nil:
-		err = os.NewSyscallError(op, result.err)
+	case call.err != nil:
+		err = os.NewSyscallError(op, call.err)
 	default:
-		return result.n, nil
+		return call.n, nil
 	}
 	return 0, &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }

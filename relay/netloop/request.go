@@ -88,11 +88,16 @@ type peerInfo struct {
 func (c *conn) peer() *peerInfo {
 	p := c.peerSlot()
 	if p.conn != c {
-		*p = peerInfo{conn: c, remote: c.remote.String()}
-		if c.secure != nil {
-			state := c.secure.ConnectionState()
-			p.tls = &state
-		}
+		*p = newPeerInfo(c)
+	}
+	return p
+}
+
+func newPeerInfo(c *conn) peerInfo {
+	p := peerInfo{conn: c, remote: c.remote.String()}
+	if c.secure != nil {
+		state := c.secure.ConnectionState()
+		p.tls = &state
 	}
 	return p
 }
