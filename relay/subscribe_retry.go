@@ -7,8 +7,7 @@ import (
 )
 
 const (
-	// reconnectsPerSecond is how many clients should come back each second after all streams have ended at once. A TLS handshake takes about
-	// 0.1 ms of one processor.
+	// reconnectsPerSecond is how many clients should come back each second after all streams have ended at once.
 	reconnectsPerSecond = 10_000
 	// longestRetry limits how long a client is asked to wait, before jitter.
 	longestRetry = time.Minute

@@ -17,6 +17,7 @@ x-relay: &relay
     FRESHET_CLUSTER_KEY: ${FRESHET_CLUSTER_KEY:?set it to what "freshet key" prints}
     FRESHET_PUBLISH_TOKENS: ${FRESHET_PUBLISH_TOKENS:?set it to what publishers send as their token}
     FRESHET_CLUSTER_JOIN: relay1,relay2,relay3
+    FRESHET_CLUSTER_EXPECT: "2"  # or relays that start together could each become ready alone
   healthcheck:
     test: [CMD, /freshet, health, -ready]
     interval: 2s
