@@ -207,7 +207,6 @@ func (a *arrival) applyLimits() *refusal {
 		a.wanted.Limits[i] = keys
 		a.format.Gzip = a.format.Gzip && a.format.page != nil // a stream's compressed form has all keys
 	}
-	a.wanted.CompareLimits()
 	return nil
 }
 

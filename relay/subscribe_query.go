@@ -37,7 +37,7 @@ func (r *Relay) parseSubscription(req *http.Request, query url.Values) (wanted t
 	f.lastID = strings.Clone(lastEventID(req.Header, req.URL.RawQuery))
 	var starts []topic.Start
 	var problems [5]*Problem
-	starts, problems[0] = parseStarts(wanted.CutLimits(f.lastID), query, len(names))
+	starts, problems[0] = parseStarts(f.lastID, query, len(names))
 	wanted.Every, problems[1] = parseEvery(query)
 	wanted.Keys, problems[2] = parseKeys(query, "keys")
 	if wanted.Keys != nil {

@@ -3,11 +3,7 @@ package topic
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
-	"hash/crc32"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"freshet/origin/sse"
@@ -80,55 +76,27 @@ func (b *batch) offerGapWithoutIDs(r *reader, e *ringbuf.Event, id []byte) bool 
 	return b.offerControl(r, sse.TypeGap, gap{Topic: r.sub.topic.name, Reason: logged.Reason}, string(id))
 }
 
-// readNewLimit ends a stream whose client may now read other keys.
-func (r *reader) readNewLimit(b *batch) readResult {
-	if !b.offerControl(r, sse.TypeAuth, auth{Reason: authChanged}, r.resumeID()) {
+// readLoginEnd ends a stream whose login has ended. Its client may come back with other keys if the
+// application has said so, or if it is limited: the relay has not seen its next token. If such a client
+// keeps a state, its last id brings that again: it lacks the values of new keys, and holds those of lost ones.
+func (r *reader) readLoginEnd(b *batch) readResult {
+	readers := b.merge.readers // the limits of the other topics may change, too
+	needsState := r.sub.is(stateful) && (r.newLimit || slices.ContainsFunc(readers, func(other reader) bool { return other.limited }))
+	for i := range readers {
+		if other := &readers[i]; needsState && other.sub != nil && other.gap == nil {
+			other.oweState()
+			other.last = []byte(other.resumeID())
+		}
+	}
+	fits := true
+	if r.newLimit {
+		fits = b.offerControl(r, sse.TypeAuth, auth{Reason: authChanged}, r.resumeID())
+	} else if needsState {
+		fits = b.offerProgress(r, r.resumeID())
+	}
+	if !fits {
 		return readFull
 	}
 	r.ending = EndingLogin
 	return readAgain
-}
-
-// A limitDigest stands for the limits under which a client keeps a state; 0 = none. It ends each of the
-// client's ids, so that any relay can tell at a resume whether they have changed.
-type limitDigest uint32
-
-const limitMark = "~k" // precedes the digest's eight hexadecimal digits
-
-func (d limitDigest) appendTo(id []byte) []byte {
-	if d == 0 {
-		return id
-	}
-	return strconv.AppendUint(append(id, limitMark...), uint64(d), 16)
-}
-
-// CutLimits returns a client's last id without the digest of its limits, which the request keeps.
-func (req *Request) CutLimits(id string) string {
-	if at := len(id) - 8; at >= 0 && strings.HasSuffix(id[:at], limitMark) {
-		if d, err := strconv.ParseUint(id[at:], 16, 32); err == nil {
-			req.limitsBefore = limitDigest(d)
-			return id[:at-len(limitMark)]
-		}
-	}
-	return id
-}
-
-// CompareLimits is called once Limits is set. If the client keeps a state and resumes under other limits,
-// it gets the state again: it lacks the values of new keys, and holds those of lost ones.
-func (req *Request) CompareLimits() {
-	if from := req.Parts[0].From; !from.Stateful || from.Quiet {
-		return
-	}
-	var sum uint32
-	for i, limit := range req.Limits {
-		for _, set := range limit {
-			sum += crc32.ChecksumIEEE(fmt.Appendln(nil, i, set))
-			req.limitsNow = limitDigest(sum | 1<<31)
-		}
-	}
-	for i := range req.Parts {
-		if from := &req.Parts[i].From; from.After != "" && req.limitsNow != req.limitsBefore {
-			from.State, from.SeenEnd, from.offset = true, false, stateOffset{}
-		}
-	}
 }

@@ -239,8 +239,10 @@ func (r *reader) checkLogin() {
 	next := ends.Add(authSpread * time.Duration(s.rank) / ranks)
 	withdrawn := !now.Before(ends) && ends.Unix() < l.ends
 	if l.ends = ends.Unix(); withdrawn || !now.Before(next) {
-		replaced, ok := l.Login.(interface{ Replaced() bool })
-		if r.newLimit = ok && replaced.Replaced() && r.replica == nil && !s.is(quiet); !r.newLimit {
+		if r.replica == nil && !s.is(quiet) {
+			replaced, ok := l.Login.(interface{ Replaced() bool })
+			r.loginEnd, r.newLimit = true, ok && replaced.Replaced()
+		} else {
 			r.ending = EndingLogin
 		}
 		return

@@ -14,7 +14,6 @@ type merge struct {
 	turn    int // index of the reader that is asked next
 	ending  Ending
 	costly  bool // its next batch may cost more than it is worth
-	digest  limitDigest
 	payer   payer
 	usage   *Usage
 }
@@ -134,7 +133,7 @@ func (b *batch) offerProgress(r *reader, id string) bool {
 // offer encodes b.item, and reports whether it fits. id resumes the reader's topic after it.
 func (b *batch) offer(r *reader, id []byte) bool {
 	b.item.Topic, b.item.ID = r.sub.topic.name, id
-	if r.merged || b.merge.digest != 0 {
+	if r.merged {
 		last := r.last
 		r.last = id
 		b.places = b.merge.appendPlaces(b.places[:0], b.index)

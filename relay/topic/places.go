@@ -20,7 +20,7 @@ const maxPlaces = 1024
 // appendPlaces appends the id of a block of the i-th topic.
 func (m *merge) appendPlaces(dst []byte, i int) []byte {
 	if len(m.readers) == 1 {
-		return m.digest.appendTo(append(dst, m.readers[0].last...))
+		return append(dst, m.readers[0].last...)
 	}
 	before := len(dst)
 	for _, shorten := range [...]bool{false, true} {
@@ -33,7 +33,7 @@ func (m *merge) appendPlaces(dst []byte, i int) []byte {
 				dst = append(dst, id...)
 			}
 		}
-		if dst = m.digest.appendTo(dst); len(dst)-before <= maxPlaces {
+		if len(dst)-before <= maxPlaces {
 			break
 		}
 	}

@@ -30,7 +30,8 @@ type backlog struct {
 	archive  *archiveProgress
 	state    *stateProgress
 	catchup  *catchup
-	newLimit bool          // freshet.auth, and the end
+	loginEnd bool          // the last id, and the end
+	newLimit bool          // with loginEnd: freshet.auth
 	keysAck  bool          // freshet.keys
 	expires  time.Duration // freshet.auth, with the time that is left
 }
@@ -69,8 +70,8 @@ func (r *reader) read(b *batch) readResult {
 			r.moveTo(log)
 		case r.gap != nil: // first, since any other item would move the client's id past it
 			result = r.readGap(b)
-		case r.newLimit:
-			result = r.readNewLimit(b)
+		case r.loginEnd:
+			result = r.readLoginEnd(b)
 		case s.loginIsDue():
 			r.checkLogin()
 		case r.expires > 0:

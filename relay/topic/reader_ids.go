@@ -83,7 +83,7 @@ func (r *reader) openingID(from Start, gap bool) string {
 	switch {
 	case r.archive != nil:
 		return r.archive.id
-	case from.After != "" && (err == nil || !r.merged && !from.State):
+	case from.After != "" && (err == nil || !r.merged):
 		return from.id()
 	case gap && from.From == FromStart:
 		return r.ring.Before(ringbuf.Cursor{}).String()

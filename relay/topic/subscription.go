@@ -21,8 +21,6 @@ type Request struct {
 	Limits []Limit // for each part; nil = none is limited
 	Usage  *Usage  // is filled in; nil = nothing is counted
 
-	limitsBefore, limitsNow limitDigest // see CompareLimits
-
 	// Deltas reports whether a topic's keyed events may come as differences; nil = none may.
 	Deltas func(topic string) bool
 
@@ -62,7 +60,6 @@ type Subscription struct {
 	set     *Set
 	parts   []Part
 	limits  []Limit
-	digest  limitDigest
 	filters filters
 	cost    time.Duration // of the filters
 	usage   *Usage
@@ -94,7 +91,7 @@ func (s *Set) Probe(req *Request) *Refusal {
 
 // Subscribe joins the topics of a request. The caller has decided that the client may read them.
 func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
-	sub := &Subscription{set: s, parts: req.Parts, limits: req.Limits, digest: req.limitsNow, every: req.Every, usage: req.Usage}
+	sub := &Subscription{set: s, parts: req.Parts, limits: req.Limits, every: req.Every, usage: req.Usage}
 	if sub.filters, sub.cost = narrow(req.Keys, req.Limits, len(req.Parts)); sub.usage != nil {
 		sub.usage.Keys = make([]*ringbuf.KeySet, len(req.Parts))
 		copy(sub.usage.Keys, sub.filters)
@@ -120,7 +117,7 @@ func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
 			sub.fail(p, err)
 			continue
 		}
-		if !req.Mirror && (!p.From.State || req.limitsNow == req.limitsBefore) { // an archive's ids cannot owe a state
+		if !req.Mirror {
 			p.Pending.ReachBack()
 		}
 		if p.Pending.filter = filterOf(sub.filters.of(i)); sub.known != nil && p.From.After != "" {
@@ -263,7 +260,7 @@ func (sub *Subscription) pace(part int) *pace {
 func (sub *Subscription) enter(m *merge, holder *clients.Holder, plain *Subscriber) {
 	rank, told := sub.set.drain.drawRank(), new(int64)
 	m.payer, m.costly = sub.payer, sub.filters != nil || sub.every > 0
-	m.usage, m.digest = sub.usage, sub.digest
+	m.usage = sub.usage
 	for i, p := range sub.parts {
 		r := &m.readers[i]
 		r.limited = sub.limits != nil && sub.limits[i] != nil
