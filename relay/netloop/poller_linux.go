@@ -1,11 +1,11 @@
 package netloop
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
 	"os"
-	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
@@ -26,12 +26,17 @@ func newPoller(l *loop, portable bool) (poller, error) {
 //
 // The loop does not block in epoll_wait: a goroutine in a system call keeps its processor until the scheduler takes it away, and other
 // goroutines wait. Instead the epoll's own descriptor is registered with the Go runtime's poller, and the loop waits like a goroutine that
-// reads a file. This makes wake cheap, too: it sets a read deadline in the past, which needs no system call.
+// reads a file.
+//
+// wake writes to an eventfd in the epoll, and so does not make the loop's goroutine runnable at once. That would wake another thread, which
+// costs more than most tasks. The caller usually waits next, and its thread then finds the loop ready.
 type epoll struct {
 	// Static after construction.
 	file *os.File
 	raw  syscall.RawConn
 	fd   int
+	bell *os.File        // the eventfd
+	ring syscall.RawConn // of bell; it cannot write to a descriptor that was closed and reused
 
 	// Owned by the loop.
 	conns  []*conn // by descriptor
@@ -42,8 +47,6 @@ type epoll struct {
 	turns  uint                  // since the loop last slept
 	asked  bool                  // in this wait
 	alarm  bool                  // a deadline is set on file
-
-	woken atomic.Bool
 }
 
 // epollEdges are the events of a socket. The client's FIN is one (EPOLLRDHUP), because after a short read we assume that there is nothing
@@ -69,15 +72,36 @@ func newEpoll() (*epoll, error) {
 		p.file.Close()
 		return nil, fmt.Errorf("register epoll with the runtime: %w", err)
 	}
+	if err := p.addBell(); err != nil {
+		p.close()
+		return nil, fmt.Errorf("create eventfd: %w", err)
+	}
 	p.ask = func(uintptr) bool {
 		p.collect()
-		if p.asked = true; p.ready > 0 || p.failed != nil || p.woken.Load() {
+		if p.asked = true; p.ready > 0 || p.failed != nil {
 			return true
 		}
 		p.turns = 0
 		return false
 	}
 	return p, nil
+}
+
+// bellEvent stands for the eventfd where other events have a descriptor.
+const bellEvent = -1
+
+// addBell makes the eventfd. Each write to it is an edge, so it is never read. It is in blocking mode, which keeps it out of the runtime's
+// poller; its counter cannot fill.
+func (p *epoll) addBell() error {
+	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
+	if err != nil {
+		return err
+	}
+	p.bell = os.NewFile(uintptr(fd), "eventfd")
+	if p.ring, err = p.bell.SyscallConn(); err != nil {
+		return err
+	}
+	return unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: bellEvent})
 }
 
 // adopt takes the descriptor out of the runtime's poller, which would get all its events, too.
@@ -152,7 +176,7 @@ func (p *epoll) collect() {
 func (p *epoll) wait(d time.Duration) error {
 	p.ready, p.asked = 0, false
 	p.turns++
-	if d == 0 || p.woken.Load() {
+	if d == 0 {
 		p.collect()
 	} else {
 		if d > 0 {
@@ -162,22 +186,18 @@ func (p *epoll) wait(d time.Duration) error {
 			p.file.SetReadDeadline(time.Time{})
 			p.alarm = false
 		}
-		// wake sets woken first, and then the deadline. So either ask sees woken, or Read ends.
-		if err := p.raw.Read(p.ask); errors.Is(err, os.ErrDeadlineExceeded) {
-			p.alarm = true // wake may have set a deadline
-			if !p.asked {  // the deadline had passed already; wake-ups must not starve the sockets
-				p.collect()
-			}
-		} else if err != nil {
+		if err := p.raw.Read(p.ask); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return fmt.Errorf("epoll: %w", err)
 		}
-		if p.woken.Load() {
-			p.alarm = true // wake is about to set one
+		if !p.asked { // the deadline had passed already; timers must not starve the sockets
+			p.collect()
 		}
 	}
-	p.woken.Store(false)
 	for i := range p.events[:p.ready] {
 		e := &p.events[i]
+		if e.Fd == bellEvent {
+			continue
+		}
 		c := p.conns[e.Fd]
 		if c == nil {
 			continue
@@ -191,9 +211,10 @@ func (p *epoll) wait(d time.Duration) error {
 	return p.failed
 }
 
+var one = binary.NativeEndian.AppendUint64(nil, 1)
+
 func (p *epoll) wake() {
-	p.woken.Store(true)
-	p.file.SetReadDeadline(time.Unix(1, 0))
+	_ = p.ring.Control(func(fd uintptr) { _, _ = direct(unix.SYS_WRITE, int(fd), one) })
 }
 
-func (p *epoll) close() error { return p.file.Close() }
+func (p *epoll) close() error { return errors.Join(p.bell.Close(), p.file.Close()) }

@@ -5,14 +5,13 @@ import (
 	"time"
 )
 
-// A deadline that wake leaves behind, because the loop had been woken by something else already, ends one
-// wait and no more.
+// A wake that comes after something else has woken the loop ends one wait and no more.
 func TestLateWakeDoesNotMakeTheLoopSpin(t *testing.T) {
 	p, err := newEpoll()
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = p.file.SetReadDeadline(time.Unix(1, 0))
+	p.wake()
 	returned := make(chan struct{}, 100)
 	done := make(chan struct{})
 	go func() {
