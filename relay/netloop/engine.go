@@ -54,6 +54,7 @@ type Engine struct {
 	cancelBase  context.CancelCauseFunc
 	keepAlive   context.Context // ends when HTTP/1.1 connections are to close after their answer
 	endKeeping  context.CancelFunc
+	lastAnswers time.Duration // for handlers to answer after requestBase has ended
 
 	admission admission
 	untaken   *clients.Quota
@@ -89,6 +90,7 @@ func (e *Engine) setup() {
 		e.requests = clients.NewQueue(e.Requests, e.WaitingBytes, e.AddressShare) // a handler may wait for its client as long as Stall
 		e.admission.init(e.Proxies, e.Places, clients.NewTurns(e.Handshakes, e.AddressShare))
 		e.requestBase, e.cancelBase = context.WithCancelCause(context.Background())
+		e.lastAnswers = cmp.Or(e.lastAnswers, 100*time.Millisecond)
 		e.keepAlive, e.endKeeping = context.WithCancel(context.Background())
 		e.http2 = &h2.Config{
 			MaxStreams:    uint32(e.Streams),
@@ -243,6 +245,10 @@ func (e *Engine) drain() {
 		e.admission.closeHandshakes()
 	}
 	e.cancelBase(push.ErrShutdown)
+	select {
+	case <-e.admission.empty():
+	case <-time.After(e.lastAnswers):
+	}
 }
 
 // pick returns the loop for a new connection: one with few.

@@ -117,7 +117,9 @@ func (s *smallServer) serve() (open bool) {
 	if r == nil {
 		return true
 	}
-	defer context.AfterFunc(e.requestBase, func() { _ = socket.Close() })()
+	defer context.AfterFunc(e.requestBase, func() {
+		time.AfterFunc(e.lastAnswers, func() { _ = socket.Close() }) // its client may not read
+	})()
 	s.peer, s.ctx = newPeerInfo(c), context.WithValue(e.requestBase, connKey{}, c)
 	for idle := c.idleTimeout(); r != nil; r, size = s.peek() {
 		keep := s.handle(r)

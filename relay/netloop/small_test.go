@@ -272,3 +272,29 @@ func TestSmallEndsWithEngine(t *testing.T) {
 	s.stop()
 	wait(t, "the end of Run", func() bool { return len(s.ended) == 1 })
 }
+
+// A handler that the end of the engine interrupts can still say so, with the bypass and without.
+func TestInterruptedHandlerAnswers(t *testing.T) {
+	eachTransport(t, func(t *testing.T, secure bool) {
+		entered := make(chan struct{})
+		e := &Engine{Small: func(r *http.Request) bool { return r.URL.Path == "/small" }, lastAnswers: time.Minute}
+		e.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			entered <- struct{}{}
+			<-r.Context().Done()
+			time.Sleep(20 * time.Millisecond) // time for the engine to close the connection, if it would
+			w.WriteHeader(http.StatusServiceUnavailable)
+		})
+		s := serve(t, e)
+		waiting := map[string]net.Conn{"/small": s.dialHTTP1(t, secure), "/other": s.dialHTTP1(t, secure)}
+		for path, c := range waiting {
+			_, _ = io.WriteString(c, smallPost(path, "", "x"))
+			<-entered
+		}
+		s.stop()
+		for path, c := range waiting {
+			if r := roundTrip(t, c, ""); r.StatusCode != http.StatusServiceUnavailable || !r.Close {
+				t.Errorf("%s: %s, close = %t", path, r.Status, r.Close)
+			}
+		}
+	})
+}
