@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,3 +60,11 @@ type statusError int
 
 func (e statusError) Error() string   { return http.StatusText(int(e)) }
 func (e statusError) HTTPStatus() int { return int(e) }
+
+// An event whose wait was interrupted can still be committed. A publisher that believed otherwise would duplicate it.
+func TestInterruptedCommitIsNotDenied(t *testing.T) {
+	p := asProblem(errors.New("the server was shut down"))
+	if p.Status != http.StatusServiceUnavailable || !strings.Contains(p.Detail, "may still happen") {
+		t.Errorf("got %d %q, want a 503 that leaves the outcome open", p.Status, p.Detail)
+	}
+}

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -191,5 +190,5 @@ func asProblem(err error) *Problem {
 	if code := status(err); code >= 400 && code < 600 {
 		return newProblem(code, "%v", err)
 	}
-	return newProblem(http.StatusServiceUnavailable, "%v", fmt.Errorf("not committed: %w", err))
+	return newProblem(http.StatusServiceUnavailable, "the commit was not confirmed, and may still happen: %v", err)
 }
