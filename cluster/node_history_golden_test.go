@@ -33,8 +33,27 @@ func TestGoldenRecords(t *testing.T) {
 
 // The same for release 0.2.0, whose index files have optional fields.
 func TestGoldenRecordsWithSideFiles(t *testing.T) {
+	checkSideFiles(t, "testdata/48b57de/history", 9)
+}
+
+// A relay of 0.3.0 wrote this history during a partition and the merge of its five topics.
+func TestGoldenRecordsAfterAMerge(t *testing.T) {
+	merged := map[agree.Topic]bool{}
+	for _, page := range checkSideFiles(t, "testdata/ec5896e/history", 5) {
+		for _, note := range page.Copy.Notes {
+			if note.Merged.Seq != 0 {
+				merged[page.Topic] = true
+			}
+		}
+	}
+	if len(merged) != 5 {
+		t.Errorf("the topics that note a merged branch are %v", merged)
+	}
+}
+
+func checkSideFiles(t *testing.T, folder string, topics int) (pages []agree.Page) {
 	extended := 0
-	report, err := history.Verify("testdata/48b57de/history", func(old history.ExtendedRecord) error {
+	report, err := history.Verify(folder, func(old history.ExtendedRecord) error {
 		page, err := parsePage(old)
 		if err != nil {
 			return err
@@ -43,12 +62,13 @@ func TestGoldenRecordsWithSideFiles(t *testing.T) {
 			!bytes.Equal(now.Text, old.Text) || !bytes.Equal(now.Extension, old.Extension) {
 			t.Errorf("got  %x\nwant %x", now, old)
 		}
-		if len(old.Extension) > 0 {
+		if pages = append(pages, page); len(old.Extension) > 0 {
 			extended++
 		}
 		return nil
 	})
-	if err != nil || extended == 0 || report.Topics != 9 || len(report.Losses)+len(report.DamagedFiles) > 0 {
+	if err != nil || extended == 0 || report.Topics != topics || len(report.Losses)+len(report.DamagedFiles) > 0 {
 		t.Errorf("%d extended records, %+v, %v", extended, report, err)
 	}
+	return pages
 }
