@@ -19,6 +19,7 @@ type Header struct {
 	Mark      Mark
 	Restated  int       // with Completes: how many consecutive events, this one last, restate all keys
 	Reason    GapReason // of a gap; it stands in the event's data
+	GapKey    *string   // see Gap.Key
 }
 
 // An Op is what an event does to its key.
@@ -66,7 +67,7 @@ func CutHeader(body []byte) (h Header, data []byte) {
 		h.Op = OpSet
 	case hasPrefix(h.Type, controlPrefix):
 		if h.Op = OpControl; string(h.Type) == gapType {
-			h.Reason = gapReasonIn(data)
+			h.Reason, h.GapKey = gapIn(data)
 		}
 	}
 	switch {
@@ -204,6 +205,9 @@ type Gap struct {
 	LastEventID string    `json:"last_event_id"`
 	OldestID    string    `json:"oldest_id"` // the next event; if there is none yet, the position before it
 	Reason      GapReason `json:"reason"`
+
+	// Key limits GapOrigin to one key's value, or if it is empty to none. nil = any value may be outdated.
+	Key *string `json:"key,omitempty"`
 }
 
 // A GapReason says why events are missing.
@@ -225,10 +229,10 @@ func (g Gap) JSON() []byte {
 // Body returns the gap as an event of a log.
 func (g Gap) Body() []byte { return controlBody(gapType, g.JSON()) }
 
-// gapReasonIn returns the reason in the data line of a gap; "" = it has none.
-func gapReasonIn(lines []byte) GapReason {
+// gapIn returns the reason and the key in the data line of a gap, as far as it has them.
+func gapIn(lines []byte) (GapReason, *string) {
 	var g Gap
 	data, _ := cutField(lines, dataPrefix)
 	_ = json.Unmarshal(data, &g) // after an error the reason is empty
-	return g.Reason
+	return g.Reason, g.Key
 }

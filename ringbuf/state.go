@@ -25,7 +25,7 @@ type state struct {
 	lostBefore atomic.Uint64 // values before this sequence may be missing
 	restated   atomic.Uint64 // events before this sequence do not matter to the state
 
-	gap atomic.Uint64 // the newest gap of the origin; 0 = none
+	gap atomic.Uint64 // the newest gap of the origin that names no key; 0 = none
 
 	// Writers hold the ring's mu and this one, briefly. Readers hold this one only.
 	mu sync.RWMutex
@@ -34,6 +34,8 @@ type state struct {
 	roles  roles  // of order
 	inRing int    // index of the first slot whose event the ring has
 	unused int    // superseded slots before inRing
+
+	keyGaps map[*keyed]uint64 // for values that precede a gap of their own key, the first such gap
 
 	values     tally
 	tombstones tally
@@ -134,7 +136,7 @@ func (s *state) add(h *Header, seq uint64, size int, current bool) {
 	}
 	next := slot{seq: seq, size: uint32(size), remove: h.Op == OpRemove}
 	if h.Reason == GapOrigin {
-		raise(&s.gap, seq)
+		s.addGap(h.GapKey, seq)
 	}
 	if h.Op == OpControl {
 		if next.record, current = &s.control, false; s.snapshot {
@@ -220,6 +222,7 @@ func (s *state) supersede(i int) {
 	s.roles.set(i, superseded)
 	if k := e.record; k != nil && int(k.slot) == i {
 		k.slot = noSlot
+		delete(s.keyGaps, k)
 		s.forgetUnused(k)
 	}
 	if i < s.inRing {
@@ -352,7 +355,7 @@ func (s *state) footprint() int {
 	}
 	const perEvent = 12 // in keyed.earlier
 	const perCopy = int(unsafe.Sizeof(Event{})) + 16
-	return int(unsafe.Sizeof(*s)) + s.keyIndex.footprint() +
+	return int(unsafe.Sizeof(*s)) + s.keyIndex.footprint() + len(s.keyGaps)*32 +
 		cap(s.order)*int(unsafe.Sizeof(slot{})) + cap(s.roles)*int(unsafe.Sizeof(s.roles[0])) + (len(s.order)-s.inRing)*perEvent +
 		s.values.copied + s.tombstones.copied + (s.values.copies+s.tombstones.copies)*perCopy
 }

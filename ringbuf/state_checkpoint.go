@@ -45,6 +45,11 @@ func (r *Ring) CheckpointAfter(after, upTo Cursor) Checkpoint {
 	c := Checkpoint{
 		Horizon: Horizon{s.floor, s.unkeyed, s.control.newestUpTo(end), s.gap.Load(), s.lostBefore.Load(), s.restated.Load(), s.snapshot},
 	}
+	for _, seq := range s.keyGaps {
+		if seq <= end { // a checkpoint cannot name the key, so the gap counts for all
+			c.Horizon.Gap = max(c.Horizon.Gap, seq)
+		}
+	}
 	if end >= r.oldest.Load() {
 		c.Horizon.Unkeyed = end
 	}

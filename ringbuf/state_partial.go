@@ -16,7 +16,26 @@ func (r *Ring) Outdated(f *KeyFilter) bool {
 	}
 	gap := CursorAfter(s.gap.Load())
 	_, found, _ := r.Changes(new(Cursor), StateQuery{Filter: f, Since: gap, UpTo: gap}) // a page without room
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for k := range s.keyGaps {
+		if found || f.selects(k) {
+			return true
+		}
+	}
 	return found
+}
+
+// addGap marks the values that a gap of the origin concerns.
+func (s *state) addGap(key *string, seq uint64) {
+	if key == nil {
+		raise(&s.gap, seq)
+	} else if k := s.byKey[*key]; k != nil && k.slot != noSlot && s.order[k.slot].role == value && s.keyGaps[k] == 0 {
+		if s.keyGaps == nil {
+			s.keyGaps = map[*keyed]uint64{}
+		}
+		s.keyGaps[k] = seq
+	}
 }
 
 // LostUpTo returns the sequence of the newest value that a partial state may have lost.

@@ -198,6 +198,7 @@ components:
         last_event_id: {type: string}
         oldest_id: {type: string}
         reason: {type: string, enum: [unknown, evicted, lapped, origin]}
+        key: {type: string, description: "In a view's list, the only key that may be out of date"}
     Source:
       type: object
       properties:

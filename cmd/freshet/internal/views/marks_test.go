@@ -97,3 +97,39 @@ func TestDelayOfEndedSourceAcrossRestart(t *testing.T) {
 		r.want("b/a/x", "k=1", "end")
 	})
 }
+
+func TestListRecoversWithTheSourceThatHadTheGap(t *testing.T) {
+	play(t, `[{match: a/*, topic: list, transform: 'select($key != "hidden") | {key: $topic, data: {n}, merge: ($key == "patch")}'},
+		{match: list, prefix: slow/, every: 1s},
+		{match: a/*, topic: wide, transform: '{key: $topic, data: 1}, (select(.n == 9) | {key: "record", data: 1})'}]`, func(r *rig) {
+		want := func(partial bool) {
+			t.Helper()
+			r.pass(2 * time.Second)
+			r.wantState("list", 2, partial)
+			r.wantState("slow/list", 2, partial)
+		}
+		r.post("a/quiet", `{"n":1}`)
+		for _, loss := range []string{"gap", "no object"} {
+			r.post("a/x", `{"n":1}`, loss)
+			want(true)
+			r.post("a/x", `patch={"n":2}`)
+			want(true)
+			r.post("a/x", `{"n":3}`)
+			want(false)
+		}
+		r.wantState("wide", 2, true) // any of its keys may be the source's
+		r.post("a/secret", "hidden=1", "gap")
+		want(false)
+		if page := r.request("GET", "/list?from=oldest&format=json", "").Body.String(); strings.Contains(page, "secret") {
+			r.t.Errorf("the list names a source that it leaves out: %s", page)
+		}
+		r.post("a/x", "gap")
+		r.post("a/quiet", `patch={"n":7}`)
+		if log := r.log("list"); log[len(log)-1] != `a/quiet={"n":7}` {
+			r.t.Errorf("another source's patch is withheld: %q", log)
+		}
+		r.end("a/x", false)
+		r.pass(2 * time.Second)
+		r.wantState("list", 1, false)
+	})
+}

@@ -36,11 +36,11 @@ func (s *source) emit(ctx context.Context, in *input) {
 			v.batch = append(v.batch, out)
 		}
 	case h.Op == ringbuf.OpControl:
-		s.emitGap(out)
+		s.emitGap(ctx, out, h.GapKey)
 	case v.Transform != "":
 		if err := s.transform(ctx, &h, in.Body, out); err != nil {
 			s.count(reasonTransform, err)
-			s.emitGap(out)
+			s.emitGap(ctx, out, nil)
 		}
 	default:
 		// A mark is about a whole topic, and Completes also about the events before it.
@@ -73,15 +73,26 @@ func (s *source) removeForgotten(ctx context.Context, reset *input) {
 }
 
 // gapBody has the reason of an origin's gap, which marks the output's values as outdated.
-func (s *source) gapBody() []byte {
-	return ringbuf.Gap{Topic: s.output, Reason: ringbuf.GapOrigin}.Body()
+func (s *source) gapBody(key *string) []byte {
+	return ringbuf.Gap{Topic: s.output, Reason: ringbuf.GapOrigin, Key: key}.Body()
 }
 
-func (s *source) emitGap(out ringbuf.Submission) {
+// emitGap appends a gap. key is the one that the source's gap names, if any.
+func (s *source) emitGap(ctx context.Context, out ringbuf.Submission, key *string) {
 	if s.view.Transform != "" {
+		if key = nil; s.view.keyPerSource {
+			key = new(string) // a source that the program keeps out of the list is not named
+			if !s.listed {
+				value, _ := s.valueOf(ctx, out.Log, s.topic)
+				s.listed = value != nil
+			}
+			if s.listed {
+				*key = s.topic
+			}
+		}
 		s.basesOf(out.Log).gaps++
 	}
-	out.Entry.Body = s.gapBody()
+	out.Entry.Body = s.gapBody(key)
 	s.view.batch = append(s.view.batch, out)
 }
 
@@ -102,6 +113,8 @@ func (s *source) transform(ctx context.Context, h *ringbuf.Header, body []byte, 
 		item, e := &v.items[i], &v.items[i].Event
 		out.Log, out.Entry.Body = sse.LogName(e.Topic), nil
 		out.Number++
+		s.listed = s.listed || e.Key == s.topic
+		v.keyPerSource = v.keyPerSource && (e.Key == "" || e.Key == s.topic)
 		switch {
 		case item.Kind == origin.OutputIgnored:
 			s.count(reasonDropped, item.Err)

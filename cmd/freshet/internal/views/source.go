@@ -32,6 +32,7 @@ type source struct {
 	progress
 	step       step
 	inRound    bool
+	listed     bool   // the output has had its name as a key, even if this relay's copy does not show that yet
 	recorded   uint64 // 1 + the sequence of the recorded cursor; 0 = none
 	recordedAt time.Time
 	pinned     map[string]string // the logs that it needs here, with the id of its last event in each
@@ -179,7 +180,7 @@ func (s *source) stateAt(at, since ringbuf.Cursor) (state []input) {
 
 // gapAt returns a gap of the view's own. It has no position, and is due at once.
 func (s *source) gapAt(at ringbuf.Cursor) input {
-	return input{Event: ringbuf.Event{Body: s.gapBody()}, key: s.publishKey("gap " + s.in.Ring.Before(at).String()), number: 1}
+	return input{Event: ringbuf.Event{Body: s.gapBody(nil)}, key: s.publishKey("gap " + s.in.Ring.Before(at).String()), number: 1}
 }
 
 func (s *source) publishKey(part string) string {

@@ -38,6 +38,8 @@ type view struct {
 	batch  []ringbuf.Submission
 	warned time.Time
 
+	keyPerSource bool // it is a list whose keys are the sources' names, so a gap concerns one key
+
 	// Guarded by mu.
 	mu      sync.Mutex
 	sources map[string]*source // by log: those that this relay owns

@@ -57,13 +57,18 @@ func Open(c *config.Config, log *slog.Logger) (*Views, error) {
 	return all, err
 }
 
-var mergeWord = regexp.MustCompile(`\bmerge\b`)
+var (
+	mergeWord  = regexp.MustCompile(`\bmerge\b`)
+	keyWord    = regexp.MustCompile(`(^|[^$])\bkey\b`)
+	topicAsKey = regexp.MustCompile(`\bkey"?\s*:\s*\$topic\s*[,}]`)
+)
 
 func (all *Views) compile(configs []config.View) (list []*view, err error) {
 	for i, c := range configs {
 		v := &view{View: c, all: all, name: c.Name(), began: time.Now(), sources: map[string]*source{}, wakeup: make(chan struct{}, 1)}
 		if c.Transform != "" {
 			v.merges = mergeWord.MatchString(c.Transform)
+			v.keyPerSource = c.Topic != "" && topicAsKey.MatchString(c.Transform) && !keyWord.MatchString(topicAsKey.ReplaceAllString(c.Transform, ""))
 			if v.runner.Program, err = transform.Compile(c.Transform, "$event", "$topic", "$key", "$remove"); err != nil {
 				return nil, fmt.Errorf("views[%d].transform: %w", i, err)
 			}
