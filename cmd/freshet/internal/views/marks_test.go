@@ -133,3 +133,16 @@ func TestListRecoversWithTheSourceThatHadTheGap(t *testing.T) {
 		r.wantState("list", 1, false)
 	})
 }
+
+func TestListKeepsAKeysGapThroughARestart(t *testing.T) {
+	play(t, "[{match: a/*, topic: list, transform: '{key: $topic, data: .}'}]", func(r *rig) {
+		r.post("a/quiet", "1")
+		r.post("a/x", "1", "gap")
+		r.pass(time.Second)
+		r.stop()
+		r.start()
+		r.wantState("list", 2, true)
+		r.post("a/x", "2")
+		r.wantState("list", 2, false)
+	})
+}
