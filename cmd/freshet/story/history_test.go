@@ -264,8 +264,12 @@ func checkHistory(t *testing.T, posters []*poster, watchers []*watcher, flushed 
 			if _, here := kept[event]; here {
 				continue
 			}
-			if lost++; seen[event].Before(flushed) {
-				t.Errorf("%s is lost, and came %v before all that had come was flushed", event, flushed.Sub(seen[event]))
+			came := a.sent.Add(a.took) // the kill can fall between an acknowledgement and the first delivery
+			if at, known := seen[event]; known && at.Before(came) {
+				came = at
+			}
+			if lost++; came.Before(flushed) {
+				t.Errorf("%s is lost, and came %v before all that had come was flushed", event, flushed.Sub(came))
 			}
 		}
 	}
