@@ -116,7 +116,7 @@ func askPeer[T any](ctx context.Context, ls *Links, m Member, path string) (answ
 	}
 	resp, err := line.transport.RoundTrip(req)
 	if err != nil {
-		ls.questions.CompareAndDelete(m.Name+" "+m.Link, line)
+		ls.questions.CompareAndDelete(lineKey(m), line)
 		return answer, err
 	}
 	defer resp.Body.Close()
@@ -131,11 +131,13 @@ func askPeer[T any](ctx context.Context, ls *Links, m Member, path string) (answ
 type questionLine struct {
 	transport *http.Transport
 	scheme    string
-	until     time.Time // it takes new questions
+	until     time.Time // after this, new questions open another connection
 }
 
+func lineKey(m Member) string { return m.Name + " " + m.Link }
+
 func (ls *Links) lineTo(m Member) *questionLine {
-	key := m.Name + " " + m.Link
+	key := lineKey(m)
 	if line, ok := ls.questions.Load(key); ok && time.Now().Before(line.(*questionLine).until) {
 		return line.(*questionLine)
 	}

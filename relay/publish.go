@@ -282,8 +282,7 @@ func (r *Relay) readBody(w http.ResponseWriter, req *http.Request) ([]byte, erro
 	return data, nil
 }
 
-// readAtMost reads up to the end, or until it has most bytes. It allocates little more than
-// the expected size; -1 = unknown.
+// readAtMost is io.ReadAll with a limit. It sizes its buffer for the expected length; -1 = unknown.
 func readAtMost(from io.Reader, most, expected int) ([]byte, error) {
 	data := make([]byte, 0, expected+1) // with room for the read that finds the end
 	for len(data) < most {

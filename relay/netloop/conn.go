@@ -3,7 +3,6 @@ package netloop
 import (
 	"container/list"
 	"crypto/tls"
-	"io"
 	"net"
 	"sync/atomic"
 	"time"
@@ -195,7 +194,7 @@ func (c *conn) idleTimeout() time.Duration {
 }
 
 // transport returns what HTTP is read from and written to.
-func (c *conn) transport() io.ReadWriter {
+func (c *conn) transport() net.Conn {
 	if c.secure != nil {
 		return c.secure
 	}

@@ -21,8 +21,8 @@
 // goroutines give it tasks through its inbox. Each listener has a goroutine, and so has each handshake; their number is bounded. Handlers
 // of other requests run in goroutines, and what they write is sent by the loop.
 //
-// An HTTP/1.1 connection reaches net/http at its first request that is no small POST; see [Engine.Small]. Until then the goroutine of its
-// handshake serves it.
+// An HTTP/1.1 connection stays on the goroutine of its handshake while it sends only small POSTs; see [Engine.Small]. Any other request
+// hands it to net/http.
 //
 // A loop works in turns, in each of which it reads, wakes and writes a bounded amount. So half a million streams of one topic delay others
 // by one turn at most. Everything that is due on a connection is written at once. If the socket does not take all of it, the rest waits in

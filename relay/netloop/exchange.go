@@ -139,12 +139,7 @@ func (x *exchange) handle(work func() (answered bool)) {
 	answered, whole := true, false
 	defer func() {
 		if !whole {
-			// http.ErrAbortHandler is not logged, as in net/http.
-			if v := recover(); v != nil && v != http.ErrAbortHandler {
-				c := x.stream.conn
-				c.engine.Log.Error("handler panicked", "remote", c.remote, "path", x.request.URL.Path,
-					"panic", fmt.Sprint(v), "stack", string(debug.Stack()))
-			}
+			x.stream.conn.logPanic(recover(), x.request)
 		}
 		if answered {
 			x.finish(whole)
@@ -157,6 +152,14 @@ func (x *exchange) handle(work func() (answered bool)) {
 		x.answer.end()
 	}
 	whole = true
+}
+
+// logPanic logs what was recovered from the handler of r. Like net/http, it ignores http.ErrAbortHandler.
+func (c *conn) logPanic(v any, r *http.Request) {
+	if v != nil && v != http.ErrAbortHandler {
+		c.engine.Log.Error("handler panicked", "remote", c.remote, "path", r.URL.Path,
+			"panic", fmt.Sprint(v), "stack", string(debug.Stack()))
+	}
 }
 
 // finish tells the loop that the handler is done. whole = the answer is complete.

@@ -36,7 +36,7 @@ type epoll struct {
 	raw  syscall.RawConn
 	fd   int
 	bell *os.File        // the eventfd
-	ring syscall.RawConn // of bell; it cannot write to a descriptor that was closed and reused
+	ring syscall.RawConn // of bell; keeps a late wake from writing to a reused descriptor
 
 	// Owned by the loop.
 	conns  []*conn // by descriptor
@@ -87,7 +87,7 @@ func newEpoll() (*epoll, error) {
 	return p, nil
 }
 
-// bellEvent stands for the eventfd where other events have a descriptor.
+// bellEvent identifies the eventfd's events. Those of sockets carry their descriptor.
 const bellEvent = -1
 
 // addBell makes the eventfd. Each write to it is an edge, so it is never read. It is in blocking mode, which keeps it out of the runtime's

@@ -13,9 +13,9 @@ import (
 // after the handler has returned.
 type bufferedResponse struct {
 	header http.Header
-	status int // 0 = WriteHeader was not called
-	typed  bool
-	closes bool
+	status int  // 0 = WriteHeader was not called
+	typed  bool // the handler has set Content-Type
+	closes bool // the handler has set Connection: close
 	head   bytes.Buffer
 	body   []byte
 }
@@ -50,25 +50,21 @@ func (w *bufferedResponse) WriteHeader(status int) {
 }
 
 func (w *bufferedResponse) Write(p []byte) (int, error) {
-	if w.WriteHeader(http.StatusOK); !w.hasBody() {
+	if w.WriteHeader(http.StatusOK); !hasBody(w.status) {
 		return 0, http.ErrBodyNotAllowed
 	}
 	w.body = append(w.body, p...)
 	return len(p), nil
 }
 
-func (w *bufferedResponse) hasBody() bool {
-	return w.status != http.StatusNoContent && w.status != http.StatusNotModified
-}
-
 // SetReadDeadline does nothing: the request is complete.
 func (w *bufferedResponse) SetReadDeadline(time.Time) error { return nil }
 
-// finish returns the response, and whether the connection stays open: if keep is true and the handler agrees.
+// finish returns the response. The connection is kept alive if keep is true and the handler has not closed it.
 func (w *bufferedResponse) finish(keep bool) (response []byte, kept bool) {
 	w.WriteHeader(http.StatusOK)
 	p := append(append(w.head.AvailableBuffer(), "Date: "...), date()...)
-	if w.hasBody() {
+	if hasBody(w.status) {
 		p = strconv.AppendInt(append(p, "\r\nContent-Length: "...), int64(len(w.body)), 10)
 	}
 	if !w.typed && len(w.body) > 0 {

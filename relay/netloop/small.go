@@ -5,10 +5,8 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net"
 	"net/http"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -19,7 +17,7 @@ const (
 	// smallBytes is the size of the largest small request, with its header. net/http's buffer is as
 	// large, so its first read takes all that was read ahead.
 	smallBytes = 4 << 10
-	// bodyLag is how long a small request's body may follow its header. Some clients write them apart.
+	// bodyLag is how long a small request's body may follow its header. Some clients write them separately.
 	bodyLag = 100 * time.Millisecond
 	// lineEnds is how many bytes of empty lines may follow a body, as in net/http (RFC 9112 2.2).
 	lineEnds = 4
@@ -52,11 +50,7 @@ var smallServers = sync.Pool{New: func() any {
 
 // serveHTTP1 answers small requests, and gives the connection to net/http at the first other one.
 func (c *conn) serveHTTP1() {
-	e := c.engine
-	var transport net.Conn = c
-	if c.secure != nil {
-		transport = c.secure
-	}
+	e, transport := c.engine, c.transport()
 	if e.Small == nil {
 		e.inProcess.deliver(transport)
 		return
@@ -107,7 +101,7 @@ func (s *smallServer) serve() (open bool) {
 	})
 	defer func() {
 		if !stop() {
-			<-interrupted // or it could replace net/http's deadline
+			<-interrupted // so that its deadline cannot overwrite one that net/http sets
 		}
 	}()
 	if !s.await(e.HeaderRead, 1) {
@@ -118,7 +112,7 @@ func (s *smallServer) serve() (open bool) {
 		return true
 	}
 	defer context.AfterFunc(e.requestBase, func() {
-		time.AfterFunc(e.lastAnswers, func() { _ = socket.Close() }) // its client may not read
+		time.AfterFunc(e.lastAnswers, func() { _ = socket.Close() }) // unblocks a write to a client that does not read
 	})()
 	s.peer, s.ctx = newPeerInfo(c), context.WithValue(e.requestBase, connKey{}, c)
 	for idle := c.idleTimeout(); r != nil; r, size = s.peek() {
@@ -139,7 +133,7 @@ func (s *smallServer) buffered() []byte {
 // await reports whether n bytes come within d, and before the engine leaves.
 func (s *smallServer) await(d time.Duration, n int) bool {
 	_ = s.transport.SetReadDeadline(time.Now().Add(d))
-	if s.conn.engine.keepAlive.Err() != nil { // later, this deadline would be replaced
+	if s.conn.engine.keepAlive.Err() != nil { // if it ends after this check, serve interrupts the read
 		return false
 	}
 	_, err := s.in.Peek(n)
@@ -189,11 +183,7 @@ func isPlain(r *http.Request) bool {
 // handle answers r, and reports whether the connection may have another request.
 func (s *smallServer) handle(r *http.Request) (keep bool) {
 	e := s.conn.engine
-	defer func() {
-		if v := recover(); v != nil && v != http.ErrAbortHandler {
-			e.Log.Error("handler panicked", "remote", s.conn.remote, "path", r.URL.Path, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
-		}
-	}()
+	defer func() { s.conn.logPanic(recover(), r) }()
 	*r = *r.WithContext(s.ctx) // the copy stays on the stack
 	r.RemoteAddr, r.TLS = s.peer.remote, s.peer.tls
 	s.answer.reset()
