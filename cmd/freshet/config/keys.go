@@ -84,7 +84,7 @@ func setText(v reflect.Value, text string) error {
 	case *SelfSigned:
 		return set(target, parseSelfSigned, text)
 	case *[]string:
-		return set(target, parseList, text)
+		return set(target, parseNames, text)
 	case *[]Feed:
 		return set(target, parseFeeds, text)
 	case *[]KeyPair:

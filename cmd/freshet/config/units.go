@@ -199,3 +199,17 @@ func parseList(text string) ([]string, error) {
 	}
 	return list, nil
 }
+
+// parseNames is parseList that also takes the file's form, [a, "b"]. As two names with brackets,
+// that would match nothing, unnoticed.
+func parseNames(text string) ([]string, error) {
+	first, _, _ := strings.Cut(strings.TrimPrefix(text, "["), "]")
+	if _, err := netip.ParseAddr(first); err == nil && strings.Contains(first, ":") || !strings.HasPrefix(text, "[") || !strings.HasSuffix(text, "]") {
+		return parseList(text)
+	}
+	list, err := parseList(strings.TrimSpace(text[1 : len(text)-1]))
+	for i, item := range list {
+		list[i] = strings.Trim(item, `"'`)
+	}
+	return list, err
+}

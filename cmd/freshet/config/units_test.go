@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -91,4 +92,21 @@ func FuzzParseDuration(f *testing.F) {
 			t.Fatalf("%q is %v, which is read back as %v, %v", text, d, back, err)
 		}
 	})
+}
+
+func TestParseNames(t *testing.T) {
+	for text, want := range map[string][]string{
+		"a/*, !a/b":           {"a/*", "!a/b"},
+		`["a/*", '!a/b']`:     {"a/*", "!a/b"},
+		"[a/*]":               {"a/*"},
+		"[ ]":                 nil,
+		"[10.0.0.1]":          {"10.0.0.1"},
+		"[::1],[fe80::2%en0]": {"[::1]", "[fe80::2%en0]"},
+		"[::1]:7946,a":        {"[::1]:7946", "a"},
+		`["[::1]:7946"]`:      {"[::1]:7946"},
+	} {
+		if got, err := parseNames(text); !slices.Equal(got, want) || err != nil {
+			t.Errorf("parseNames(%q) = %q, %v, want %q", text, got, err, want)
+		}
+	}
 }
