@@ -165,9 +165,9 @@ func (r *Relay) merge(t *topic, m Offer) []Adoption {
 		}
 	}
 	for _, e := range slices.Backward(m.Entries) { // so each epoch takes one note
-		l.noteMerged(e.Position)
+		l.noteBranchMerged(e.Position)
 		for _, p := range e.Former {
-			l.noteMerged(p)
+			l.noteBranchMerged(p)
 		}
 	}
 	if ambiguous || values.uncertain {

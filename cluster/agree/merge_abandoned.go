@@ -36,6 +36,20 @@ func (l *Log) noteMerged(p Position) {
 	l.note(Note{Merged: p})
 }
 
+// noteBranchMerged is noteMerged for p and the earlier epochs of its branch. An offer has no entry of
+// an epoch that was evicted, only a gap and the values that stand in for it.
+func (l *Log) noteBranchMerged(p Position) {
+	l.noteMerged(p)
+	for range maxBranches {
+		i := slices.IndexFunc(l.lost, func(b Branch) bool { return b.Epoch == p.Epoch })
+		if i < 0 || l.lost[i].After.Seq == 0 {
+			return
+		}
+		p = l.lost[i].After
+		l.noteMerged(p)
+	}
+}
+
 func (r *rarities) mergedEnds() []Position {
 	if r == nil {
 		return nil

@@ -118,9 +118,13 @@ func TestGapBeforeABranchIsForgotten(t *testing.T) {
 	}
 }
 
-// In this schedule a client reads a removal again on a branch that dies.
-func TestScheduleWithAnAbandonedBranch(t *testing.T) {
-	if f := newWorld(2007895).run(); f != "" {
-		t.Error(f)
+func TestSchedulesWithAbandonedBranches(t *testing.T) {
+	for _, seed := range []uint64{
+		2007895, // a client reads a removal again on a branch that dies
+		5006702, // a branch is merged after its first epoch was evicted
+	} {
+		if f := newWorld(seed).run(); f != "" {
+			t.Error(f)
+		}
 	}
 }
