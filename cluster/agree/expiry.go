@@ -126,6 +126,16 @@ func expiryKey(value Position) Key {
 	return key
 }
 
+// hasExpired reports whether the log knows of an expiry of the value at p, from any branch.
+func (l *Log) hasExpired(p Position) bool {
+	if first := l.rare.original(p.Seq); l.has(p) && first != (Original{}) {
+		p = first.At
+	}
+	key := expiryKey(p)
+	_, found := l.findPublication(&key, 0)
+	return found != nil
+}
+
 func (e *Entry) isExpiry() bool { return e.Original != Original{} && e.Key == expiryKey(e.Original.At) }
 
 // quarter returns most, or a quarter of a log's limit if that is less: a subscriber that keeps up must

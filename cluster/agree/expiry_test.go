@@ -96,6 +96,26 @@ func TestExpiryBetweenBranches(t *testing.T) {
 	}
 }
 
+// One side's pull lags. After the merge it brings an older value, and then the one that has expired.
+func TestRepeatedValueStaysExpired(t *testing.T) {
+	for _, evicted := range []string{"", evictAll} {
+		s := newScenario(t, "abc", minuteTTL)
+		s.pull("a", 1, "0#0")
+		s.split("ab", "c")
+		s.pull("c", 1, "k=2#2")
+		s.publish("a", ".")
+		s.pass(61 * time.Second)
+		s.split("abc")
+		s.pull("a", 2, "k=1#1")
+		s.publish("a", evicted)
+		s.wantState("k=1")
+		if s.pull("a", 2, "k=2#2"); s.answer.Outcome != Duplicate {
+			t.Fatalf("the repeated value: %+v", s.answer)
+		}
+		s.wantState("")
+	}
+}
+
 func TestExpiryFollowsTheRules(t *testing.T) {
 	s := newScenario(t, "a", ringbuf.Rule{Limits: smallRing.Limits})
 	setTTL := func(ttl time.Duration) {

@@ -69,7 +69,7 @@ func (r *Relay) admit(t *topic, e *Entry) (Result, bool) {
 		return Result{}, false
 	}
 	if !p.repeating {
-		r.restateRepeated(t, e, p.began)
+		r.restateRepeated(t, e, at, p.began)
 	}
 	// If the answer is lost, the repetition gets the same one.
 	l.addPast(Record{Key: e.Key, At: at, Value: e.Number, Time: uint32(r.clock.Unix()), Count: 1})

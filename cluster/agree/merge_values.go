@@ -258,22 +258,26 @@ func (r *Relay) appendMerged(t *topic, e Entry) {
 	t.mark(r)
 }
 
-// restateRepeated is called when a feed's event is dropped because a merge has brought it already.
-// If the same pull has changed the key since the sequence began, it did so with an older event.
-func (r *Relay) restateRepeated(t *topic, e *Entry, began uint64) {
+// restateRepeated is called when a feed's event is dropped because a merge has brought it already,
+// to at. If the same pull has changed the key since the sequence began, it did so with an older event.
+func (r *Relay) restateRepeated(t *topic, e *Entry, at Position, began uint64) {
 	l := t.target()
 	key, _ := ringbuf.KeyOf(e.Body)
 	if len(key) == 0 {
 		return
 	}
+	body := e.Body
+	if l.hasExpired(at) {
+		body = ringbuf.Removal(body)
+	}
 	m := newValueMerge(l, r.clock)
 	last, ok := m.newest(string(key))
 	changed := Entry{Position: last.original().At}
-	if !ok || m.snapshot || changed.Seq <= began || !l.has(changed.Position) || bytes.Equal(last.Body, e.Body) {
+	if !ok || m.snapshot || changed.Seq <= began || !l.has(changed.Position) || bytes.Equal(last.Body, body) {
 		return
 	}
 	l.runs.addKey(&changed, l.runs.find(changed.Seq))
 	if changed.Key == e.Key || l.rare.oddEntry(changed.Seq).merged { // the latter is from an earlier call
-		r.appendMerged(t, Entry{Key: r.newKey(), Body: e.Body})
+		r.appendMerged(t, Entry{Key: r.newKey(), Body: body})
 	}
 }
