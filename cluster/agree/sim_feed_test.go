@@ -143,6 +143,7 @@ func (p *puller) pass(mark FeedMark) {
 		case Stale: // another relay pulls, or this one gets a new epoch
 			w.origin.stale++
 		default: // it may still be committed: begin again at the cursor
+			p.old = max(p.old, p.next+1)
 			w.after(100*time.Millisecond, func() {
 				if n.pull == p && p.mark == mark {
 					p.connect()
