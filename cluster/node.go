@@ -96,10 +96,10 @@ type Node struct {
 	running   bool // the loop runs
 	relay     *agree.Relay
 	now       time.Time
-	wakeAt    time.Time                      // when the loop's timer fires; zero: the loop has not begun
-	ticket    uint64                         // the last one
-	answers   map[uint64]chan<- agree.Answer // by ticket; each has room for its answers
-	routes    map[uint64]func(agree.Route)   // by ticket
+	wakeAt    time.Time                    // when the loop's timer fires; zero: the loop has not begun
+	ticket    uint64                       // the last one of routes, or block of answers
+	answers   map[uint64]awaited           // by ticket / ticketBlock
+	routes    map[uint64]func(agree.Route) // by ticket
 	roster    *roster
 	changes   changes
 	unflushed [maxDirectWrites]*link // those with messages of this step; see unlock
@@ -149,7 +149,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.relay = agree.New(config)
 	n.relay.SuspendExpiry(n.suspendsExpiry)
 	n.relay.DelayForgetting(n.DelayOf)
-	n.answers, n.routes = map[uint64]chan<- agree.Answer{}, map[uint64]func(agree.Route){}
+	n.answers, n.routes = map[uint64]awaited{}, map[uint64]func(agree.Route){}
 	n.metrics = newMetrics(n.Metrics)
 	n.changes.log = n.Log
 	var parts []func(context.Context) error

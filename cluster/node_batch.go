@@ -45,11 +45,7 @@ func (n *Node) commitRound(ctx context.Context, round []ringbuf.Submission, runs
 	answers := make(chan agree.Answer, len(round))
 	var firstTicket uint64
 	n.runOrPost(func() {
-		firstTicket = n.ticket + 1
-		for range entries {
-			n.ticket++
-			n.answers[n.ticket] = answers
-		}
+		firstTicket = n.issueTickets(len(entries), answers)
 		at := 0
 		for _, size := range runs {
 			n.relay.PublishEach(n.now, round[at].Log, entries[at:at+size], firstTicket+uint64(at))

@@ -223,10 +223,7 @@ func (n *Node) carryOut(out agree.Output) {
 				n.Rings.LogForgotten(d.Topic)
 			}
 		case agree.Answer:
-			if answer := n.answers[d.Ticket]; answer != nil {
-				delete(n.answers, d.Ticket)
-				answer <- d
-			}
+			n.passAnswer(d)
 		case agree.Resumed:
 			if f := n.routes[d.Ticket]; f != nil {
 				delete(n.routes, d.Ticket)

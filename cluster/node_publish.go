@@ -204,11 +204,7 @@ func (n *Node) publish(ctx context.Context, topic string, entries []agree.Entry)
 // await has the protocol take a request, and waits for its Answer.
 func (n *Node) await(ctx context.Context, request func(ticket uint64)) (res agree.Result, err error) {
 	answer := make(chan agree.Answer, 1)
-	ok := n.runOrPost(func() {
-		n.ticket++
-		n.answers[n.ticket] = answer
-		request(n.ticket)
-	})
+	ok := n.runOrPost(func() { request(n.issueTickets(1, answer)) })
 	if !ok {
 		return res, ErrClosed
 	}
