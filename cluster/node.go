@@ -97,7 +97,7 @@ type Node struct {
 	relay     *agree.Relay
 	now       time.Time
 	wakeAt    time.Time                    // when the loop's timer fires; zero: the loop has not begun
-	ticket    uint64                       // the last one of routes, or block of answers
+	ticket    uint64                       // the last key issued for answers or routes
 	answers   map[uint64]awaited           // by ticket / ticketBlock
 	routes    map[uint64]func(agree.Route) // by ticket
 	roster    *roster

@@ -2,11 +2,11 @@ package cluster
 
 import "freshet/cluster/agree"
 
-// ticketBlock is how many consecutive tickets share an entry of Node.answers. With one for each
-// event, the batches in flight would outgrow the CPU's cache.
+// ticketBlock is how many consecutive tickets share an entry of Node.answers. An entry for each
+// event makes that map too large for the CPU cache when many batches are in flight.
 const ticketBlock = 256
 
-// awaited is who waits for the answers of a block of tickets.
+// awaited holds the receiver of a block of tickets, and how many answers are outstanding.
 type awaited struct {
 	to   chan<- agree.Answer
 	left int
@@ -22,7 +22,7 @@ func (n *Node) issueTickets(count int, to chan<- agree.Answer) (first uint64) {
 	return first
 }
 
-// passAnswer hands an answer to whoever waits for it. The protocol gives one for each ticket.
+// passAnswer sends an answer to its receiver. The protocol answers each ticket exactly once.
 func (n *Node) passAnswer(a agree.Answer) {
 	block := a.Ticket / ticketBlock
 	w, ok := n.answers[block]

@@ -36,8 +36,8 @@ func (l *Log) noteMerged(p Position) {
 	l.note(Note{Merged: p})
 }
 
-// noteBranchMerged is noteMerged for p and the earlier epochs of its branch. An offer has no entry of
-// an epoch that was evicted, only a gap and the values that stand in for it.
+// noteBranchMerged is noteMerged for p and the earlier epochs of its branch. An offer may have no
+// entry from such an epoch, if its events were evicted; see evictedSince.
 func (l *Log) noteBranchMerged(p Position) {
 	l.noteMerged(p)
 	for range maxBranches {

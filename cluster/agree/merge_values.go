@@ -258,8 +258,9 @@ func (r *Relay) appendMerged(t *topic, e Entry) {
 	t.mark(r)
 }
 
-// restateRepeated is called when a feed's event is dropped because a merge has brought it already,
-// to at. If the same pull has changed the key since the sequence began, it did so with an older event.
+// restateRepeated is called when a feed's event is dropped because a merge has already put it at
+// position at. If the same pull has changed the key after sequence began, that was an older event,
+// so the value is appended again, or its removal if it has expired.
 func (r *Relay) restateRepeated(t *topic, e *Entry, at Position, began uint64) {
 	l := t.target()
 	key, _ := ringbuf.KeyOf(e.Body)

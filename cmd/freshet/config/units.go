@@ -200,11 +200,12 @@ func parseList(text string) ([]string, error) {
 	return list, nil
 }
 
-// parseNames is parseList that also takes the file's form, [a, "b"]. As two names with brackets,
-// that would match nothing, unnoticed.
+// parseNames is parseList that also accepts the YAML form, [a, "b"]. Otherwise the brackets would
+// become part of the names, which would silently match nothing.
 func parseNames(text string) ([]string, error) {
+	bracketed := strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]")
 	first, _, _ := strings.Cut(strings.TrimPrefix(text, "["), "]")
-	if _, err := netip.ParseAddr(first); err == nil && strings.Contains(first, ":") || !strings.HasPrefix(text, "[") || !strings.HasSuffix(text, "]") {
+	if address, _ := netip.ParseAddr(first); !bracketed || address.Is6() { // as in [::1],[::2]
 		return parseList(text)
 	}
 	list, err := parseList(strings.TrimSpace(text[1 : len(text)-1]))
