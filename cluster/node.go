@@ -102,6 +102,7 @@ type Node struct {
 	routes    map[uint64]func(agree.Route) // by ticket
 	roster    *roster
 	changes   changes
+	holds     holds
 	unflushed [maxDirectWrites]*link // those with messages of this step; see unlock
 }
 

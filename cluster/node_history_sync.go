@@ -22,7 +22,7 @@ type syncResult struct {
 }
 
 // Sync returns when a committed entry is on disk. id is the position that Commit returned, and the
-// log must be pinned. A relay without a history, such as an edge, asks the log's owner and standby
+// log must be held. A relay without a history, such as an edge, asks the log's owner and standby
 // instead. If they keep none either, or run a release that cannot be asked, Sync returns nil.
 func (n *Node) Sync(ctx context.Context, log, id string) error {
 	if err := n.syncHere(ctx, log, id); err != nil || n.Alone || n.History.Folder != "" {

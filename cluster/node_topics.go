@@ -9,19 +9,13 @@ import (
 )
 
 // Open says that a topic has subscribers here. This relay follows it until Close; Rings.LogOpened tells when the log is complete. Like
-// Close, Pin and Trim it does not wait, and Rings may call it.
+// Close, Hold and Trim it does not wait, and Rings may call it.
 func (n *Node) Open(topic string) { n.enqueue(func() { n.relay.Open(n.now, topic, false) }) }
 
 // Close ends Open. The topic is followed for another Node.Linger.
 func (n *Node) Close(topic string) { n.enqueue(func() { n.relay.Close(n.now, topic, false) }) }
 
-// Pin makes this relay follow a log without subscribers until Unpin. A feed's own log is pinned, so that the feed has an owner.
-func (n *Node) Pin(topic string) { n.enqueue(func() { n.relay.Open(n.now, topic, true) }) }
-
-// Unpin ends Pin.
-func (n *Node) Unpin(topic string) { n.enqueue(func() { n.relay.Close(n.now, topic, true) }) }
-
-// Inspect describes a log that this relay owns or has pinned.
+// Inspect describes a log that this relay owns or holds.
 func (n *Node) Inspect(ctx context.Context, log string) (agree.Inspection, error) {
 	return ask(ctx, n, func() agree.Inspection { return n.relay.Inspect(log) })
 }

@@ -99,7 +99,7 @@ func (f *Feeds) Join(n *cluster.Node, r *relay.Relay) error {
 	n.LogHandlers[feedLogs] = func(name string, entries []agree.Entry) { f.steadyFeed(feedLog + name).show(entries) }
 	n.OwnershipChanged, n.Sources = f.ownershipChanged, logSources{f.demand}
 	n.IsPolled = func(log string) bool { return f.configured.Load().polls(sse.TopicOfLog(log)) }
-	f.states = &states{node: n, relay: r, describe: n.TopicAnywhere, pins: map[string]int{}}
+	f.states = &states{node: n, relay: r, describe: n.TopicAnywhere}
 	answers := cluster.Answers{
 		topicsQuestion: f.states.answerTopics, outagesQuestion: f.outages.answer, configuredQuestion: f.answerConfigured,
 		throttlesQuestion: f.answerThrottles,

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"freshet/cluster"
 	"freshet/cluster/agree"
 	"freshet/origin"
 	"freshet/origin/sse"
@@ -50,6 +51,8 @@ type steadyFeed struct {
 
 	pulled atomic.Pointer[origin.Source] // the source that is pulled now; nil = none
 
+	hold *cluster.Hold // gives the feed's log an owner while there is a source; owned by the caller of use
+
 	// Guarded by mu.
 	mu       sync.Mutex
 	changed  chan struct{}      // closed and replaced with every change
@@ -78,8 +81,7 @@ type progress struct {
 // A steadyNode is the part of the cluster that a steadyFeed needs; *cluster.Node implements it.
 type steadyNode interface {
 	feeder
-	Pin(topic string)
-	Unpin(topic string)
+	Hold(log string) *cluster.Hold
 	Trim(topic string, upTo uint64)
 }
 
@@ -144,9 +146,9 @@ func (f *steadyFeed) use(source *origin.Source) {
 	switch {
 	case f.idle:
 	case source == nil:
-		f.node.Unpin(f.topic)
+		f.hold.Release()
 	case before == nil:
-		f.node.Pin(f.topic)
+		f.hold = f.node.Hold(f.topic)
 	}
 }
 

@@ -33,9 +33,8 @@ type commitment struct {
 	answer          chan error
 }
 
-func (n *puppetNode) Pin(string)          {}
-func (n *puppetNode) Unpin(string)        {}
-func (n *puppetNode) Trim(string, uint64) {}
+func (n *puppetNode) Hold(string) *cluster.Hold { return nil }
+func (n *puppetNode) Trim(string, uint64)       {}
 
 func (n *puppetNode) Feed(ctx context.Context, topic string, mark agree.FeedMark, _ agree.Kind, events ...ringbuf.Entry) (string, error) {
 	e := events[0] // an HTTP origin brings one at a time

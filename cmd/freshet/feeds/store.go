@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"math"
-	"sync"
 	"time"
 
 	"freshet/cluster"
@@ -22,9 +21,6 @@ type states struct {
 	node     *cluster.Node
 	relay    *relay.Relay
 	describe func(ctx context.Context, log string) (cluster.TopicStatus, bool, error) // node.TopicAnywhere
-
-	mu   sync.Mutex
-	pins map[string]int // by topic, how many reads are under way
 }
 
 // A store is the origin.Store of one feed.
@@ -81,8 +77,8 @@ func hasCaughtUp(ring *ringbuf.Ring, owner *cluster.TopicStatus) bool {
 
 // read returns a topic's state once its log is here and ready.
 func (s *states) read(ctx context.Context, topic string, ready func(_ *ringbuf.Ring, waited time.Duration) bool) (origin.State, error) {
-	s.pin(topic, +1)
-	defer s.pin(topic, -1) // the log stays here for topics.linger
+	hold := s.node.Hold(sse.LogName(topic))
+	defer hold.Release() // the log stays here for topics.linger
 	began := time.Now()
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		ring := s.relay.Topics().CompleteLog(topic)
@@ -103,19 +99,6 @@ func (s *states) read(ctx context.Context, topic string, ready func(_ *ringbuf.R
 func hasReached(ring *ringbuf.Ring, id string) bool {
 	_, found := ring.Find(id)
 	return found == ringbuf.Known || found == ringbuf.Evicted
-}
-
-// pin counts, because the cluster's pins do not nest.
-func (s *states) pin(topic string, change int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.pins[topic] == 0 {
-		s.node.Pin(sse.LogName(topic))
-	}
-	if s.pins[topic] += change; s.pins[topic] == 0 {
-		delete(s.pins, topic)
-		s.node.Unpin(sse.LogName(topic))
-	}
 }
 
 func stateOf(ring *ringbuf.Ring) origin.State {

@@ -51,7 +51,7 @@ type revocations struct {
 func newRevocations(r *relay.Relay, m *membership, age time.Duration, log *slog.Logger) *revocations {
 	v := &revocations{relay: r, member: m, refresh: max(age/3, time.Second), log: log, news: make(chan struct{}, 1), begun: make(chan struct{})}
 	v.begin = sync.OnceFunc(func() {
-		m.Pin(revocationLog) // before the history is read, which drops old logs that nobody needs
+		m.Hold(revocationLog) // for good, and before the history is read, which drops old logs that nobody needs
 		close(v.begun)
 	})
 	m.LogHandlers[accessLogs] = func(_ string, entries []agree.Entry) { v.show(entries) }
