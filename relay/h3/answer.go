@@ -137,11 +137,10 @@ func (a *answer) SetWriteDeadline(t time.Time) error {
 }
 
 // HTTPStream makes answer an http3.HTTPStreamer.
-func (a *answer) HTTPStream() (*http3.Stream, error) {
+func (a *answer) HTTPStream() *http3.Stream {
 	a.extend()
-	stream, err := a.ResponseWriter.(http3.HTTPStreamer).HTTPStream()
-	a.taken = a.taken || err == nil
-	return stream, err
+	a.taken = true
+	return a.ResponseWriter.(http3.HTTPStreamer).HTTPStream()
 }
 
 // Unwrap is for http.ResponseController.

@@ -270,6 +270,27 @@ func TestBegunRequests(t *testing.T) {
 	}
 }
 
+// A header that never ends is cut off, and the connection's subscribers stay.
+func TestHeaderTimeout(t *testing.T) {
+	p := serve(t, nil, func(s *Server) { s.Stall = time.Second })
+	c := p.dial(nil, nil)
+	subscriber := c.Subscribe()
+	begun, err := c.conn.OpenStream()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := begun.Write([]byte{1}); err != nil { // a HEADERS frame without its length
+		t.Fatal(err)
+	}
+	_ = begun.SetReadDeadline(time.Now().Add(20 * time.Second))
+	_, err = begun.Read(make([]byte, 1))
+	if reset, ok := errors.AsType[*quic.StreamError](err); !ok || !reset.Remote {
+		t.Errorf("the request ended with %v, want a reset by the server", err)
+	}
+	p.topic.Send("on")
+	subscriber.WantEvent("on")
+}
+
 // Whoever has an IPv6 /48 has many networks, and may not keep the handlers busy from all of them.
 func TestRequestsOfASite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

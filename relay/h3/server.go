@@ -74,10 +74,11 @@ func (s *Server) setup() {
 			s.schedulers = append(s.schedulers, &s.loops[i].fanouts)
 		}
 		s.http3 = &http3.Server{
-			Handler:        http.HandlerFunc(s.serveHTTP),
-			MaxHeaderBytes: s.HeaderBytes,
-			ConnContext:    enterHTTP,
-			Logger:         slog.New(slog.DiscardHandler), // it would log each request
+			Handler:           http.HandlerFunc(s.serveHTTP),
+			MaxHeaderBytes:    s.HeaderBytes,
+			ReadHeaderTimeout: min(headerTimeout, s.Stall),
+			ConnContext:       enterHTTP,
+			Logger:            slog.New(slog.DiscardHandler), // it would log each request
 		}
 	})
 }
@@ -105,8 +106,11 @@ func (s *Server) listen() (*quic.Transport, *quic.EarlyListener, error) {
 const uniStreams = 8
 
 // strangerStreams is how many requests a client that is no proxy may have open on a connection. http3 keeps a goroutine for each that has only
-// begun, 7 KiB, and sets no time limit. RFC 9114 6.1 asks for a hundred at least.
+// begun, 7 KiB, until headerTimeout. RFC 9114 6.1 asks for a hundred at least.
 const strangerStreams = 128
+
+// headerTimeout is how long a request's header may take, as over TCP.
+const headerTimeout = 10 * time.Second
 
 // quicConfig returns the settings for connections: of proxies, which bring the requests of many clients, and of others.
 func (s *Server) quicConfig() *quic.Config {

@@ -65,10 +65,10 @@ func (s *Server) Take(w http.ResponseWriter, r *http.Request, body push.Body, fa
 	control := http.NewResponseController(below)
 	_ = control.SetWriteDeadline(time.Now().Add(s.Stall)) // the client's window may be closed
 	below.WriteHeader(http.StatusOK)
-	taken, err := below.HTTPStream()
-	if err != nil {
+	if err := control.Flush(); err != nil { // HTTPStream does not send the header
 		return err
 	}
+	taken := below.HTTPStream()
 	// Subscribers send nothing. Without this quic-go keeps the receiving half.
 	taken.CancelRead(quic.StreamErrorCode(http3.ErrCodeNoError))
 	c.busy.Add(1)
