@@ -25,8 +25,8 @@ const (
 func (s *Source) mergesAll() bool { return s.Updates == UpdatesMerge && s.Transform == nil }
 
 const (
-	maxBaseBytes = 64 << 20
-	baseOverhead = 128 // bytes counted for each key and topic
+	maxBaseBytes  = 64 << 20
+	tableOverhead = 128 // bytes counted for each topic
 )
 
 // bases caches the values to which a pull applies patches. What it lacks is read from the topics'
@@ -43,20 +43,13 @@ type bases struct {
 
 // A baseTable has the values of one topic.
 type baseTable struct {
-	values   map[string]base
-	bytes    int
-	outdated int // how many values are older than a gap
+	mergepatch.Bases
 
-	loaded  bool // the state has no other keys
-	gapped  bool // the pull has seen a gap, and values has all that came after it
-	partial bool // the state has lost keys
+	loaded bool // the state has no other keys
+	gapped bool // the pull has seen a gap, and the table has all that came after it
 }
 
-type base struct {
-	data     []byte // nil = the key was removed, or if outdated, its value is unknown
-	outdated bool   // patches are missing
-	object   bool   // data is known to be a JSON object
-}
+type base = mergepatch.Base
 
 func (b *bases) table(topic string) *baseTable {
 	t := b.tables[topic]
@@ -64,34 +57,19 @@ func (b *bases) table(topic string) *baseTable {
 		if b.tables == nil {
 			b.tables = map[string]*baseTable{}
 		}
-		t = &baseTable{values: map[string]base{}, gapped: b.gapped, bytes: len(topic) + baseOverhead}
-		b.tables[topic], b.bytes = t, b.bytes+t.bytes
+		t = &baseTable{gapped: b.gapped}
+		b.tables[topic] = t
+		b.bytes += len(topic) + tableOverhead
 	}
 	return t
 }
 
 // set caches a key's value.
 func (b *bases) set(t *baseTable, key string, value base) {
-	count := func(value base, sign int) {
-		bytes := sign * (len(key) + baseOverhead + cap(value.data))
-		if t.bytes, b.bytes = t.bytes+bytes, b.bytes+bytes; value.outdated && value.data != nil {
-			t.outdated += sign
-		}
-	}
-	if old, ok := t.values[key]; ok {
-		count(old, -1)
-	}
-	if value.data == nil && !value.outdated && !t.isPartial() {
-		delete(t.values, key)
-		return
-	}
-	t.values[key] = value
-	count(value, +1)
+	before := t.Bytes()
+	t.Set(key, value)
+	b.bytes += t.Bytes() - before
 }
-
-// isPartial reports whether subscribers see the state as partial. A missing key may then have been
-// lost, or created during the gap.
-func (t *baseTable) isPartial() bool { return t.partial || t.outdated > 0 }
 
 // removed is called for each removal that is published.
 func (b *bases) removed(topic, key string) {
@@ -103,7 +81,7 @@ func (b *bases) removed(topic, key string) {
 // forget drops a topic's table.
 func (b *bases) forget(topic string) {
 	if t := b.tables[topic]; t != nil {
-		b.bytes -= t.bytes
+		b.bytes -= len(topic) + tableOverhead + t.Bytes()
 		delete(b.tables, topic)
 	}
 }
@@ -126,8 +104,8 @@ func (b *bases) restate(topic string, listed map[uint64]bool) {
 		return
 	}
 	t := b.table(topic)
-	t.loaded, t.gapped, t.partial = true, false, false
-	for key := range t.values {
+	t.loaded, t.gapped, t.LostKeys = true, false, false
+	for key := range t.Keys() {
 		if !listed[hashKey(key)] {
 			b.set(t, key, base{})
 		}
@@ -152,7 +130,7 @@ func (b *bases) trim() {
 func (p *pull) baseOf(ctx context.Context, topic, key string) (value base, found bool, err error) {
 	b := &p.bases
 	t := b.table(topic)
-	if value, found = t.values[key]; found || t.loaded || t.gapped && p.source.mergesAll() {
+	if value, found = t.Get(key); found || t.loaded || t.gapped && p.source.mergesAll() {
 		return value, found, nil
 	}
 	if err := p.flush(ctx); err != nil {
@@ -162,17 +140,17 @@ func (p *pull) baseOf(ctx context.Context, topic, key string) (value base, found
 	if err != nil {
 		return value, false, err
 	}
-	before := t.bytes
-	t.loaded, t.partial = true, state.Partial
+	before := t.Bytes()
+	t.loaded, t.LostKeys = true, state.Partial
 	fresh := State{Events: state.Events[state.Outdated:]}.values()
 	for key, e := range state.values() {
-		if _, cached := t.values[key]; !cached {
+		if _, cached := t.Get(key); !cached {
 			_, current := fresh[key]
-			b.set(t, key, base{data: append([]byte{}, e.Data...), outdated: t.gapped || !current})
+			b.set(t, key, base{Data: append([]byte{}, e.Data...), Outdated: t.gapped || !current})
 		}
 	}
-	b.largest = max(b.largest, t.bytes-before)
-	value, found = t.values[key]
+	b.largest = max(b.largest, t.Bytes()-before)
+	value, found = t.Get(key)
 	return value, found, nil
 }
 
@@ -200,35 +178,34 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 		return nil
 	}
 	var old base
-	var found bool
 	isPatch := o.isPatch()
 	if isPatch || bare {
 		var err error
-		if old, found, err = p.baseOf(ctx, topic, e.Key); err != nil {
+		if old, _, err = p.baseOf(ctx, topic, e.Key); err != nil {
 			return err
 		}
 	}
 	t, firstIsWhole := b.table(topic), p.source.mergesAll()
-	switch {
+	switch verdict := t.Judge(e.Key); {
 	case bare:
-		e.Data = old.data
+		e.Data = old.Data
 	case !isPatch:
-	case old.outdated, !found && (t.partial || !firstIsWhole && t.isPartial()):
-		b.set(t, e.Key, base{data: old.data, outdated: true})
+	case verdict == mergepatch.Outdated, verdict == mergepatch.Lost, verdict == mergepatch.Doubtful && !firstIsWhole:
+		b.set(t, e.Key, base{Data: old.Data, Outdated: true})
 		o.Kind, o.Err = OutputIgnored, fmt.Errorf("a patch for the key %q of %s is withheld: %w", e.Key, topic, errWithheld)
 		return nil
-	case old.data != nil || !firstIsWhole:
-		if !old.object && !mergepatch.IsObject(old.data) {
-			old.data = nil
+	case old.Data != nil || !firstIsWhole:
+		if !old.Object && !mergepatch.IsObject(old.Data) {
+			old.Data = nil
 		}
-		if e.Data = mergepatch.ApplyObjects(old.data, e.Data); p.vet(o) != OutputItem {
+		if e.Data = mergepatch.ApplyObjects(old.Data, e.Data); p.vet(o) != OutputItem {
 			return nil
 		}
 	}
 	if e.Remove {
 		b.set(t, e.Key, base{})
 	} else {
-		b.set(t, e.Key, base{data: e.Data, object: isPatch || o.Object})
+		b.set(t, e.Key, base{Data: e.Data, Object: isPatch || o.Object})
 	}
 	return nil
 }
@@ -259,7 +236,7 @@ func (p *pull) applyLoss(ctx context.Context, o *Output) error {
 	case !p.source.mergesAll():
 		p.bases.gap(topic)
 	case e.Key != "":
-		p.bases.set(p.bases.table(topic), e.Key, base{outdated: true})
+		p.bases.set(p.bases.table(topic), e.Key, base{Outdated: true})
 	case err == nil && p.source.can.Poll == 0:
 		// The next item of any key would pass for a whole value, which only a fresh connection brings.
 		p.advance("")

@@ -40,10 +40,10 @@ func (p *pull) vetMessage(ctx context.Context, outputs []Output) (_ []Output, fi
 				if err != nil {
 					return nil, false, err
 				}
-				if old.outdated { // the patch is withheld
+				if old.Outdated { // the patch is withheld
 					continue
 				}
-				before.base = old.data
+				before.base = old.Data
 			} else if before.patch != nil {
 				before.base = mergepatch.Apply(before.base, before.patch)
 			}

@@ -1,0 +1,138 @@
+// Package topicindex lists topics by prefix, across the cluster.
+//
+// A loss in a feed or a view may concern any topic that it has written. The relay that notices the
+// loss need not have those topics, and may have taken over a moment ago. So it remembers none, and
+// asks all relays for their names.
+package topicindex
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"freshet/cluster"
+	"freshet/origin/sse"
+	"freshet/relay/topic"
+)
+
+// Question is the name under which Index.Answer must be among the node's Answers.
+const Question = "feed-topics"
+
+const (
+	topicsPerPage = 2000
+	pageTimeout   = 500 * time.Millisecond // at first; a paused relay must not delay a failover
+	answerTimeout = 5 * time.Second
+)
+
+// A Query selects topics that have had events, and have not ended. A relay ignores the fields that
+// its release lacks, and lists more.
+type Query struct {
+	Prefix string `json:"prefix"`
+	Keyed  bool   `json:"keyed"` // only those with keys
+	After  string `json:"after"` // only those that sort behind this name
+
+	// Ungapped leaves out the topics whose newest event is a gap.
+	Ungapped bool `json:"ungapped,omitempty"`
+
+	// If Feed is set, only its ungapped topics are wanted.
+	Feed   string   `json:"feed,omitempty"`   // the name of its log
+	Others []string `json:"others,omitempty"` // those of the other configured feeds whose topics may overlap
+}
+
+// accepts reports whether a topic that these feeds have written to is the query's. A feed inherits the
+// topics of those that are gone, since a change of its name makes it another feed.
+func (q *Query) accepts(log string, feeds iter.Seq[string]) bool {
+	if name := sse.TopicOfLog(log); !cluster.IsTopic(log) || !strings.HasPrefix(name, q.Prefix) || name <= q.After {
+		return false
+	}
+	taken := false
+	for feed := range feeds {
+		if feed == q.Feed {
+			return true
+		}
+		taken = taken || feed == log || slices.Contains(q.Others, feed) // a template's pull has the name of its topic
+	}
+	return !taken
+}
+
+// An Index answers queries at one relay.
+type Index struct {
+	Node   *cluster.Node
+	Topics *topic.Set
+}
+
+// List returns the topics of all relays, sorted. Every topic is at two, so one that does not answer
+// hides none. If more fail, a list for a gap waits until they answer or have left the cluster.
+func (x Index) List(ctx context.Context, q Query) ([]string, error) {
+	all, err := x.local(ctx, q)
+	forGap := q.Feed != "" || q.Ungapped
+	after, done := map[string]string{}, map[string]bool{}
+	for timeout, more := pageTimeout, true; more && err == nil; err = context.Cause(ctx) {
+		asked := 0
+		round, cancel := context.WithTimeout(ctx, timeout)
+		pages := cluster.Ask[[]string](round, x.Node, func(relay string) string {
+			if done[relay] {
+				return ""
+			}
+			asked++
+			q.After = after[relay]
+			text, _ := json.Marshal(q) // only strings and booleans
+			return Question + "/" + string(text)
+		})
+		more = forGap && asked-len(pages) > 1
+		if more {
+			<-round.Done()
+			timeout = 4 * pageTimeout
+		}
+		cancel()
+		for relay, page := range pages {
+			all = append(all, page...)
+			done[relay] = len(page) < topicsPerPage
+			if !done[relay] {
+				after[relay], more = page[len(page)-1], true
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all), err
+}
+
+// Answer returns a page of this relay's topics, for another relay's List.
+func (x Index) Answer(argument string) any {
+	var q Query
+	if json.Unmarshal([]byte(argument), &q) != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
+	defer cancel()
+	names, err := x.local(ctx, q)
+	if err != nil {
+		return nil
+	}
+	return names[:min(len(names), topicsPerPage)]
+}
+
+// local returns this relay's topics, sorted.
+func (x Index) local(ctx context.Context, q Query) ([]string, error) {
+	if q.Feed != "" {
+		names, err := x.Node.Ungapped(ctx, q.accepts)
+		for i, log := range names {
+			names[i] = sse.TopicOfLog(log)
+		}
+		slices.Sort(names)
+		return names, err
+	}
+	names := slices.DeleteFunc(x.Topics.NamesWithPrefix(q.Prefix, q.Keyed), func(name string) bool {
+		return name <= q.After || q.Ungapped && x.endsWithGap(ctx, name)
+	})
+	return names, context.Cause(ctx)
+}
+
+// endsWithGap is false in case of doubt: at worst, a topic gets a second gap.
+func (x Index) endsWithGap(ctx context.Context, name string) bool {
+	in, err := x.Node.Inspect(ctx, sse.LogName(name))
+	return err == nil && in.Ring != nil && in.Ring.EndsWithGap()
+}
