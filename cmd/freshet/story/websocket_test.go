@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"os"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -90,12 +88,16 @@ func TestWebSocketChatAcrossAKilledRelay(t *testing.T) {
 
 	balancer := newProxy(t, relays[2].url)
 	target := "ws://" + balancer.address() + "/events/chat?from=oldest"
-	manual, err := os.ReadFile("../../../docs/reference/websocket.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	runInPage(t, tabs[1], `%s; window.seen = ""; subscribe(%q, (e) => { if (!e.event) seen += e.data })`,
-		regexp.MustCompile(`(?s)function subscribe.*?\n}`).Find(manual), target)
+	runInPage(t, tabs[1], `window.seen = "";
+		(function subscribe(id) {
+			const watcher = new WebSocket(%q + (id && "&last_event_id=" + encodeURIComponent(id)));
+			watcher.onclose = () => setTimeout(subscribe, 200, id);
+			watcher.onmessage = (m) => {
+				const e = JSON.parse(m.data);
+				id = e.id ?? id;
+				if (!e.event) seen += e.data;
+			};
+		})("")`, target)
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -154,29 +156,4 @@ func TestWebSocketBesideHTTP2(t *testing.T) {
 		}`)
 	chromium.Await(t, tab, "events and close codes",
 		`seen.sort().join() === "1000 true,4400 true,freshet.ack,freshet.end,freshet.open,goal,h2,sse goal"`)
-}
-
-// The manual's reconnect loop keeps a quiet connection, and replaces one that has died without a close.
-// The URL has no query here, and has one in the chat.
-func TestWebSocketLoopNoticesSilence(t *testing.T) {
-	t.Parallel()
-	relay := startRelay(t, "-plain", "127.0.0.1:0", "-set", "heartbeat=1s").URL("plain")
-	network := newProxy(t, relay)
-	manual, err := os.ReadFile("../../../docs/reference/websocket.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	tab := &siteTab{t, startBrowser(t)(relay + "/freshet.js")}
-	// The test decides when 45 seconds have passed.
-	tab.run(fmt.Sprintf(`window.seen = []; window.watchdogs = [];
-		const plain = setTimeout;
-		window.setTimeout = (call, ms, ...values) => ms == 45000 ? -watchdogs.push(() => call(...values)) : plain(call, 0, ...values);
-		%s; subscribe(%q, (e) => seen.push(e.event ?? e.data))`,
-		regexp.MustCompile(`(?s)function subscribe.*?\n}`).Find(manual), "ws://"+network.address()+"/events/a"))
-	tab.await("a heartbeat has restarted the watchdog", "watchdogs.length > 3")
-	network.hold(true)
-	request(t, "POST", relay+"/events/a", "missed")
-	tab.run("watchdogs.at(-1)()")
-	network.hold(false)
-	tab.wants("freshet.open", "freshet.open", "missed")
 }

@@ -1,0 +1,98 @@
+// Package conform is the conformance suite for clients that keep a keyed state over WebSocket. It
+// checks the rules of docs/reference/writing-a-client.md.
+//
+//	scenario ─ commands ─▶ adapter ─▶ client ─▶ rig.Proxy ─▶ rig.Relay
+//	    ▲──── reports ───────┘
+//
+// All scenarios run at once, each with a relay, a proxy and a client of its own. One adapter process
+// holds all the clients. A scenario waits for conditions, and sets no upper bound on a client's
+// latency other than Options.Patience, so a busy machine only makes it slower.
+package conform
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+)
+
+// DefaultPatience is how long a scenario waits for a step, unless Options say otherwise.
+const DefaultPatience = 30 * time.Second
+
+// Options change how the suite runs.
+type Options struct {
+	Only     *regexp.Regexp                  // selects scenarios by name; nil = all
+	Patience func(step string) time.Duration // how long to wait for a step; nil = DefaultPatience
+}
+
+// A Result is the outcome of a scenario.
+type Result struct {
+	Scenario string // RULE/CASE
+	Skipped  string // the feature that the client lacks; "" = the scenario ran
+	Step     string // what the client failed to do; "" = it passed
+	Details  string // of a failure: the last report and the connections, in several lines
+}
+
+// A scenario is a script that ends at its first failed step.
+type scenario struct {
+	name  string
+	play  func(*stage)
+	needs string // a feature that a client may lack; "" = none
+}
+
+// The features that an adapter may declare itself to be without.
+const (
+	featureDelta = "delta"
+	featurePause = "pause"
+)
+
+// scenarios are in the order of the rules.
+var scenarios = slices.Concat(
+	stateScenarios, resumeScenarios, markScenarios, reconnectScenarios,
+	silenceScenarios, loginScenarios, keyScenarios, deltaScenarios,
+)
+
+// Run starts an adapter, plays the scenarios with it, and ends it. It sets the command's standard
+// input and output. The error says why the results are missing or void.
+func Run(ctx context.Context, command *exec.Cmd, o Options) ([]Result, error) {
+	selected := slices.DeleteFunc(slices.Clone(scenarios), func(s scenario) bool {
+		return o.Only != nil && !o.Only.MatchString(s.name)
+	})
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("no scenario matches %q", o.Only)
+	}
+	if o.Patience == nil {
+		o.Patience = func(string) time.Duration { return DefaultPatience }
+	}
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(errors.New("the suite has ended"))
+	a, err := startAdapter(ctx, command, abort)
+	if err != nil {
+		return nil, err
+	}
+	defer a.stop()
+
+	results := make([]Result, len(selected))
+	var playing sync.WaitGroup
+	for i, s := range selected {
+		results[i].Scenario = s.name
+		if slices.Contains(a.without, s.needs) {
+			results[i].Skipped = s.needs
+			continue
+		}
+		playing.Go(func() {
+			stage := newStage(ctx, a, &results[i], o.Patience, abort)
+			defer stage.close()
+			s.play(stage)
+		})
+	}
+	playing.Wait()
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	return results, nil
+}

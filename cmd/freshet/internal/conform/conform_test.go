@@ -1,0 +1,171 @@
+package conform
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The tests mostly wait, so more of them run at once than there are processors.
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "40") // what -parallel says wins
+	os.Exit(m.Run())
+}
+
+func node(t *testing.T, arguments ...string) *exec.Cmd {
+	t.Helper()
+	// go test keeps a result until a file changes that the test has looked at.
+	if _, err := os.ReadDir("testdata"); err != nil {
+		t.Fatal(err)
+	}
+	command := exec.Command("node", arguments...)
+	command.Stderr = t.Output()
+	return command
+}
+
+// passes runs the whole suite, and returns how many scenarios were skipped.
+func passes(t *testing.T, adapter *exec.Cmd) (skipped int) {
+	t.Helper()
+	results, err := Run(t.Context(), adapter, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range results {
+		if r.Step != "" {
+			t.Errorf("%s: the client must %s\n%s", r.Scenario, r.Step, r.Details)
+		}
+		if r.Skipped != "" {
+			skipped++
+		}
+	}
+	return skipped
+}
+
+func TestReferenceClientPasses(t *testing.T) {
+	t.Parallel()
+	if skipped := passes(t, node(t, "testdata/reference.mjs")); skipped > 0 {
+		t.Errorf("%d scenarios were skipped", skipped)
+	}
+}
+
+// omissions are the parts of rules that the reference client can leave out, and where that shows.
+var omissions = []struct{ part, scenario, step string }{
+	{"clear", "state/gap", "show only the snapshot"},
+	{"remove", "state/removal", "show no removed key"},
+	{"gap", "state/other-messages", "show its values after a gap"},
+
+	{"resume", "resume/after-a-cut", "resume with its last id"},
+	{"encode", "resume/after-a-cut", "resume with its last id"},
+	{"keep-id", "resume/after-a-cut", "resume with its last id"},
+
+	{"stale", "marks/disconnected", "be stale"},
+	{"source", "marks/source-outage", "show a topic as stale"},
+	{"source-reset", "marks/source-outage", "show no mark if the source has recovered"},
+	{"partial", "marks/partial", "show a snapshot that lacks keys"},
+	{"keys-partial", "keys/partial", "show the state as partial"},
+	{"loading", "marks/loading", "be loading"},
+
+	{"origin", "reconnect/erased", "be refused"},
+	{"proxy", "reconnect/proxy-404", "try again"},
+	{"end", "reconnect/end", "show the last values"},
+	{"end-reason", "reconnect/proxy-closes", "show the current value"},
+	{"retry", "reconnect/drain", "wait as long"},
+	{"backoff", "reconnect/backoff", "back off"},
+
+	{"watchdog", "silence/dead-connection", "show the current value"},
+	{"heartbeat", "silence/quiet-topic", "keep a quiet connection"},
+
+	{"renew-4401", "login/revoked", "show updates with a new token"},
+	{"renew-4403", "login/revoked-while-away", "show updates with a new token"},
+	{"at-once", "login/revoked", "show updates with a new token"},
+	{"denied", "login/denied", "be refused"},
+
+	{"escape", "keys/escapes", "show keys with special characters"},
+	{"drop", "keys/change", "show no key that it has dropped"},
+	{"in-flight", "keys/event-in-flight", "show no dropped key"},
+	{"offline-keys", "keys/while-disconnected", "show a key that it added"},
+	{"unconfirmed", "keys/message-lost", "show an added key"},
+	{"one-at-a-time", "keys/there-and-back", "show no removed key"},
+	{"ended-keys", "keys/ended-topic", "show an added key"},
+	{"keys-error", "keys/too-many", "be refused"},
+
+	{"bytes", "deltas/unicode", "decode each delta"},
+	{"checksum", "deltas/wrong-base", "show the right value"},
+	{"id-after-delta", "deltas/wrong-base", "show the right value"},
+}
+
+func TestEachOmissionFails(t *testing.T) {
+	t.Parallel()
+	for _, o := range omissions {
+		t.Run(o.part, func(t *testing.T) {
+			t.Parallel()
+			results, err := Run(t.Context(), node(t, "testdata/reference.mjs", o.part), Options{
+				Only: regexp.MustCompile("^" + o.scenario + "$"),
+				// Only the step that is to fail has less time, but more than a right client needs for it.
+				Patience: func(step string) time.Duration {
+					if strings.HasPrefix(step, o.step) {
+						return 2 * shortSilence
+					}
+					return DefaultPatience
+				},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r := results[0]; !strings.HasPrefix(r.Step, o.step) {
+				t.Errorf("%s failed at %q, want %q\n%s", r.Scenario, r.Step, o.step, r.Details)
+			}
+		})
+	}
+}
+
+// The manual has at most eight rules, and the suite has a group of scenarios for each.
+func TestEachRuleHasScenarios(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/reference/writing-a-client.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	groups := map[string]bool{}
+	for _, o := range omissions {
+		group, _, _ := strings.Cut(o.scenario, "/")
+		groups[group] = true
+	}
+	if rules := len(regexp.MustCompile(`(?m)^### \d+\. `).FindAll(page, -1)); rules > 8 || rules != len(groups) {
+		t.Errorf("the page has %d rules, and omissions fail in %d groups of scenarios", rules, len(groups))
+	}
+}
+
+func TestBrokenAdapters(t *testing.T) {
+	t.Parallel()
+	const ready = `echo '{"ready":true}'; read line; `
+	for script, want := range map[string]string{
+		`exit 3`:                   "it has ended early (exit status 3)",
+		`echo starting; read line`: `its first line is "starting"`,
+		`echo '{"ready":true,"without":["keys"]}'`: `without may list only "delta" and "pause"`,
+		ready + `exit 0`:                                "it has ended early",
+		ready + `echo connecting`:                       "write logs to standard error",
+		ready + `echo '{"client":"x","status":"open"}'`: "status must be",
+		ready + `echo '{"client":"x","status":"live"}'`: "client must be",
+	} {
+		_, err := Run(t.Context(), exec.Command("sh", "-c", script), Options{Only: regexp.MustCompile("state/values")})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", script, err, want)
+		}
+	}
+}
+
+func FuzzReport(f *testing.F) {
+	f.Add([]byte(`{"client":"a","status":"live","topics":{"t":{"values":{"k":"v"},"stale":true}}}`))
+	f.Add([]byte(`{"ready":true,"without":["delta"]}`))
+	f.Fuzz(func(t *testing.T, line []byte) {
+		a := &adapter{reports: map[string][]report{"a": nil}}
+		_ = a.readGreeting(line)
+		if err := a.readReport(line); (err == nil) != (len(a.reportsOf("a")) == 1) {
+			t.Errorf("the error is %v, and the reports are %v", err, a.reports)
+		}
+	})
+}

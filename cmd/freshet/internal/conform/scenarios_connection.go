@@ -1,0 +1,168 @@
+package conform
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/gobwas/ws"
+
+	"freshet/cmd/freshet/internal/rig"
+)
+
+var reconnectScenarios = []scenario{
+	{name: "reconnect/proxy-200", play: playProxyError(http.StatusOK)},
+	{name: "reconnect/proxy-401", play: playProxyError(http.StatusUnauthorized)},
+	{name: "reconnect/proxy-403", play: playProxyError(http.StatusForbidden)},
+	{name: "reconnect/proxy-404", play: playProxyError(http.StatusNotFound)},
+	{name: "reconnect/proxy-502", play: playProxyError(http.StatusBadGateway)},
+	{name: "reconnect/proxy-closes", play: playProxyCloses},
+	{name: "reconnect/backoff", play: playBackoff},
+	{name: "reconnect/drain", play: playDrain},
+	{name: "reconnect/end", play: playEnd},
+	{name: "reconnect/erased", play: playErased},
+	{name: "reconnect/close", play: playClose},
+	{name: "reconnect/pause", play: playPause, needs: featurePause},
+}
+
+// refusals counts the requests that the proxy has refused.
+func (s *stage) refusals() int {
+	return len(slices.DeleteFunc(s.proxy.Connections(), func(c rig.Connection) bool { return !c.Refused }))
+}
+
+func playProxyError(status int) func(*stage) {
+	return func(s *stage) {
+		s.followQuote(rig.Settings{}, command{})
+		s.proxy.Refuse(status)
+		s.proxy.Cut()
+		s.await("try again after a proxy's response", func() bool { return s.refusals() >= 2 })
+		s.put(quotes, "AAPL", "2")
+		s.proxy.Refuse(rig.Accept)
+		s.shows("the current value once the proxy works again", values{"AAPL": "2"})
+	}
+}
+
+func playProxyCloses(s *stage) {
+	s.followQuote(rig.Settings{}, command{})
+	closed := s.onMessage("AAPL", func(frame *ws.Frame) {
+		*frame = ws.NewCloseFrame(ws.NewCloseFrameBody(ws.StatusNormalClosure, "idle"))
+	})
+	s.put(quotes, "AAPL", "2")
+	closed("stay connected")
+	s.shows("the current value after a proxy has closed with 1000", values{"AAPL": "2"})
+}
+
+func playBackoff(s *stage) {
+	s.followQuote(rig.Settings{}, command{})
+	s.proxy.Refuse(http.StatusServiceUnavailable)
+	s.proxy.Cut()
+	s.await("try again after a proxy's response", func() bool { return s.refusals() > 0 })
+	s.backsOff()
+}
+
+// backsOff checks that a client that is refused again and again comes less and less often.
+func (s *stage) backsOff() {
+	const most = 8 // attempts in an observation
+	began := time.Now()
+	s.pass(observation)
+	attempts := slices.DeleteFunc(s.proxy.Connections(), func(c rig.Connection) bool {
+		return c.Began.Before(began) || c.Began.After(began.Add(observation))
+	})
+	s.check("back off between attempts", len(attempts) <= most)
+}
+
+func playDrain(s *stage) {
+	const retry = 2500 * time.Millisecond // the least that the relay asks for; above a client's first backoff
+	s.followQuote(rig.Settings{Retry: retry}, command{})
+	draining := s.relay
+	s.startRelay()
+	s.proxy.ForwardTo(s.relay)
+	s.put(quotes, "AAPL", "2")
+	began := time.Now()
+	draining.Drain()
+	s.shows("the values of another relay after a drain", values{"AAPL": "2"})
+	s.check("wait as long as the close reason says", s.proxy.Connections()[1].Began.Sub(began) >= retry*9/10)
+}
+
+func playEnd(s *stage) {
+	s.start(rig.Settings{})
+	s.put(quotes, "AAPL", "1")
+	s.put(scores, "match", "0:0")
+	s.follow(command{Topics: []string{quotes, scores}})
+	s.shows("the snapshot", values{"AAPL": "1"}, values{"match": "0:0"})
+	s.put(scores, "match", "2:1")
+	s.end(scores)
+	s.await("stay connected", func() bool { return s.received("freshet.end") > 0 })
+	s.offline(func() { s.put(quotes, "AAPL", "2") })
+	s.shows("updates while one topic continues", values{"AAPL": "2"}, values{"match": "2:1"})
+
+	s.end(quotes)
+	s.showsMarked("the last values and the status ended", ended, screen{Values: values{"AAPL": "2"}}, screen{Values: values{"match": "2:1"}})
+	s.staysAway("not reconnect after the end")
+}
+
+func playErased(s *stage) {
+	s.start(rig.Settings{})
+	s.put(quotes, "AAPL", "1")
+	s.must(s.relay.Erase(s.ctx, quotes))
+	s.follow(command{})
+	s.hasStatus("be refused by the relay's 4410", refused)
+	s.staysAway("not reconnect after the relay's refusal")
+}
+
+func playClose(s *stage) {
+	s.followQuote(rig.Settings{}, command{})
+	s.do("close")
+	s.topics = nil
+	s.staysAway("disconnect when it is closed")
+}
+
+func playPause(s *stage) {
+	s.followQuote(rig.Settings{}, command{})
+	s.do("pause")
+	s.showsMarked("its values as stale while it is paused", waiting, screen{Values: values{"AAPL": "1"}, Stale: true})
+	s.put(quotes, "AAPL", "2")
+	s.staysAway("stay disconnected while it is paused")
+	s.do("resume")
+	s.shows("what it has missed", values{"AAPL": "2"})
+	s.check("resume with its last id, which brings no second snapshot", s.received("freshet.state") == 1)
+}
+
+var silenceScenarios = []scenario{
+	{name: "silence/dead-connection", play: playDeadConnection},
+	{name: "silence/hanging-handshake", play: playHangingHandshake},
+	{name: "silence/quiet-topic", play: playQuietTopic},
+}
+
+// shortSilence takes the place of 45 seconds, with a relay that has quickHeartbeats.
+const shortSilence = 3 * time.Second
+
+var quickHeartbeats = rig.Settings{Heartbeat: 500 * time.Millisecond}
+
+func playDeadConnection(s *stage) {
+	s.followQuote(quickHeartbeats, command{Silence: shortSilence.Milliseconds()})
+	s.proxy.Stall(rig.Both)
+	s.put(quotes, "AAPL", "2")
+	s.shows("the current value after its connection has died silently", values{"AAPL": "2"})
+}
+
+func playHangingHandshake(s *stage) {
+	s.start(quickHeartbeats)
+	s.put(quotes, "AAPL", "1")
+	s.proxy.Refuse(rig.Hang)
+	s.follow(command{Silence: shortSilence.Milliseconds()})
+	s.await("connect", func() bool { return s.refusals() > 0 })
+	s.proxy.Refuse(rig.Accept)
+	s.shows("the snapshot after a handshake without a response", values{"AAPL": "1"})
+}
+
+func playQuietTopic(s *stage) {
+	s.followQuote(quickHeartbeats, command{Silence: shortSilence.Milliseconds()})
+	const heartbeats = int(3 * shortSilence / time.Second) // of half a second each
+	s.await("keep a quiet connection, with heartbeat=true", func() bool {
+		return slices.ContainsFunc(s.proxy.Connections(), func(c rig.Connection) bool {
+			pings := slices.DeleteFunc(slices.Clone(c.Received), func(f ws.Frame) bool { return f.Header.OpCode != ws.OpPing })
+			return len(pings) >= heartbeats
+		})
+	})
+}

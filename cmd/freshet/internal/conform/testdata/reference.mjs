@@ -1,0 +1,304 @@
+// A client that follows "Writing a client" to the letter, and its adapter. The argument names a part
+// of a rule to omit, so that a test can show that the suite notices.
+import { createRequire } from "node:module";
+import { createInterface } from "node:readline";
+
+const WebSocket = createRequire(new URL("../../../testdata/clients/", import.meta.url))("ws");
+const obeys = (part) => process.argv[2] !== part;
+
+class Client {
+  status = "waiting";
+  id = null;
+  token = null;
+  failures = 0; // attempts since the last freshet.open
+  forbidden = false; // the relay's last answer was 4403
+  unconfirmed = new Set(); // topics that owe freshet.keys
+  attempt = null; // { socket, open }; null between attempts
+  timer = null; // the watchdog of an attempt, or the wait for the next
+
+  constructor(options, changed) {
+    this.options = options;
+    this.changed = changed;
+    this.keys = options.keys; // the filter in force
+    this.wanted = options.keys;
+    this.topics = new Map(options.topics.map((name) => [name, { values: new Map() }]));
+    this.connect();
+  }
+
+  // Rule 3.
+  state(name) {
+    const { values, down, partial } = this.topics.get(name);
+    const connected = this.status === "live" || this.status === "ended";
+    const inSnapshot = this.id === null || this.id.includes("~state");
+    const changingKeys = this.unconfirmed.size > 0 || this.wanted !== this.keys;
+    return {
+      values: Object.fromEntries(values),
+      stale: (!connected && obeys("stale")) || (!!down && obeys("source")),
+      partial: !!partial && obeys("partial"),
+      loading: !this.isOver() && ((inSnapshot && obeys("loading")) || changingKeys),
+    };
+  }
+
+  isOver() {
+    return this.status === "ended" || this.status === "refused";
+  }
+
+  url() {
+    const query = this.options.topics.map((name) => `topic=${encodeURIComponent(name)}`);
+    query.push("from=state");
+    if (obeys("heartbeat")) query.push("heartbeat=true");
+    if (this.options.delta) query.push("delta=true");
+    if (this.keys) {
+      const list = this.keys.map((key) => escapeKey(key).replaceAll(",", "\\,"));
+      query.push(`keys=${encodeURIComponent(list.join(","))}`);
+    }
+    if (this.id !== null && obeys("resume")) query.push(`last_event_id=${obeys("encode") ? encodeURIComponent(this.id) : this.id.split("#")[0]}`);
+    return `${this.options.relay.replace("http", "ws")}/events?${query.join("&")}`;
+  }
+
+  async connect() {
+    this.disconnect();
+    const attempt = {};
+    this.attempt = attempt;
+    this.watch();
+    if (this.options.token && !this.token) {
+      const token = await this.options.token().catch(() => null);
+      if (this.attempt !== attempt) return;
+      if (!token) return this.closed(1006);
+      this.token = token;
+    }
+    const headers = {};
+    if (obeys("origin")) headers.Origin = this.options.relay.replace("http", "ws");
+    if (this.token) headers.Authorization = `Bearer ${this.token}`;
+    attempt.socket = new WebSocket(this.url(), { headers });
+    attempt.socket.on("error", (error) => {
+      if (!obeys("proxy") && /response: 4/.test(error.message)) this.finish("refused");
+    });
+    attempt.socket.on("close", (code, reason) => this.attempt === attempt && this.closed(code, `${reason}`));
+    attempt.socket.on("message", (text) => this.attempt === attempt && this.receive(JSON.parse(text)));
+  }
+
+  // Rule 5.
+  watch() {
+    clearTimeout(this.timer);
+    if (obeys("watchdog")) this.timer = setTimeout(() => this.closed(1006), this.options.silence);
+  }
+
+  disconnect() {
+    clearTimeout(this.timer);
+    this.attempt?.socket?.terminate();
+    this.attempt = null;
+    if (this.unconfirmed.size > 0 && obeys("unconfirmed")) this.id = null;
+    this.unconfirmed.clear();
+    if (this.wanted !== this.keys) {
+      this.takeKeys();
+      if (obeys("offline-keys")) this.id = null;
+    }
+    this.status = "waiting";
+    this.changed();
+  }
+
+  finish(status) {
+    this.disconnect();
+    this.status = status;
+    this.changed();
+  }
+
+  // Rules 4 and 6.
+  closed(code, reason = "") {
+    const needsLogin = code === 4401 || code === 4403;
+    const deniedAgain = code === 4403 && this.forbidden && obeys("denied");
+    const renews = needsLogin && this.options.token && !deniedAgain && obeys(`renew-${code}`);
+    const hasEnded = code === 1000 && (reason === "the topic has ended" || !obeys("end-reason"));
+    if (hasEnded && obeys("end")) return this.finish("ended");
+    if (code >= 4400 && code < 4500 && !renews) return this.finish("refused");
+
+    let delay = Math.min(30_000, 1000 * 2 ** this.failures) * (0.5 + Math.random() / 2);
+    const asked = /^retry=(\d+)/.exec(reason);
+    if (renews) {
+      this.token = null;
+      this.forbidden = code === 4403;
+      if (this.forbidden) delay = Math.max(delay, 1000);
+      else if (this.failures === 0) delay = 0;
+      if (asked && !obeys("at-once")) delay = Number(asked[1]);
+    } else if (asked && obeys("retry")) {
+      delay = Number(asked[1]);
+    }
+    this.failures++;
+    this.disconnect();
+    this.timer = setTimeout(() => this.connect(), obeys("backoff") ? delay : 0);
+  }
+
+  // Rules 1 and 2.
+  receive(message) {
+    this.watch();
+    const topic = this.topics.get(message.topic);
+    if (!obeys("id-after-delta")) this.id = message.id ?? this.id;
+    if (message.key !== undefined && !this.apply(topic, message)) return this.closed(1006);
+    this.id = message.id ?? (obeys("keep-id") ? this.id : null);
+    if (message.event?.startsWith("freshet.")) this.control(topic, message);
+    this.sendKeys();
+    this.changed();
+  }
+
+  // Returns false for a delta with a wrong checksum.
+  apply(topic, { key, data, remove, delta }) {
+    if (!selects(this.keys, key) && obeys("in-flight")) return true;
+    if (remove && obeys("remove")) {
+      topic.values.delete(key);
+      return true;
+    }
+    const value = delta ? applyDelta(topic.values.get(key) ?? "", data) : data;
+    if (value !== null) topic.values.set(key, value);
+    return value !== null;
+  }
+
+  control(topic, { event, data, topic: name }) {
+    switch (event) {
+      case "freshet.open":
+        this.status = "live";
+        this.failures = 0;
+        this.forbidden = false;
+        if (obeys("source-reset")) for (const each of this.topics.values()) each.down = false;
+        break;
+      case "freshet.state":
+        if (obeys("clear")) topic.values.clear();
+        topic.partial = JSON.parse(data).partial;
+        break;
+      case "freshet.gap":
+        if (!obeys("gap")) topic.values.clear();
+        break;
+      case "freshet.source":
+        topic.down = JSON.parse(data).status === "down";
+        break;
+      case "freshet.keys":
+        if (obeys("keys-partial")) topic.partial ||= JSON.parse(data).partial;
+        this.unconfirmed.delete(name);
+        break;
+      case "freshet.end":
+        topic.ended = true;
+        if (!obeys("ended-keys")) this.unconfirmed.delete(name);
+        if (this.unconfirmed.has(name)) this.connect();
+        break;
+      case "freshet.error":
+        if (obeys("keys-error")) this.connect();
+    }
+  }
+
+  // Rule 7.
+  setKeys(keys) {
+    this.wanted = keys;
+    if (this.status === "live") this.sendKeys();
+    else if (this.attempt) this.connect();
+    this.changed();
+  }
+
+  sendKeys() {
+    const busy = this.unconfirmed.size > 0 && obeys("one-at-a-time");
+    if (this.status !== "live" || this.wanted === this.keys || busy) return;
+    const open = [...this.topics.keys()].filter((name) => !this.topics.get(name).ended);
+    if (open.length < this.topics.size && obeys("ended-keys")) return void this.connect();
+    this.takeKeys();
+    this.unconfirmed = new Set(open);
+    this.attempt.socket.send(JSON.stringify({ keys: this.keys.map(escapeKey) }));
+  }
+
+  takeKeys() {
+    this.keys = this.wanted;
+    if (!obeys("drop")) return;
+    for (const { values } of this.topics.values()) {
+      for (const key of values.keys()) if (!selects(this.keys, key)) values.delete(key);
+    }
+  }
+
+  refresh() {
+    if (obeys("refresh")) this.token = null;
+    this.forbidden = false;
+    this.connect();
+  }
+}
+
+function escapeKey(key) {
+  return obeys("escape") ? key.replace(/\\|\*(?!$)/g, "\\$&") : key;
+}
+
+function selects(keys, key) {
+  return !keys || keys.some((each) => (each.endsWith("*") ? key.startsWith(each.slice(0, -1)) : key === each));
+}
+
+// Rule 8. Returns null if the checksum is wrong.
+function applyDelta(baseText, deltaText) {
+  const encoding = obeys("bytes") ? "utf8" : "latin1";
+  const base = Buffer.from(baseText, encoding);
+  const delta = Buffer.from(deltaText, encoding);
+  const parts = [];
+  let length = 0;
+  let number = 0;
+  for (let at = 0; at < delta.length; ) {
+    const character = String.fromCharCode(delta[at++]);
+    const digit = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz~".indexOf(character);
+    if (digit >= 0) {
+      number = number * 64 + digit;
+      continue;
+    }
+    if (character === "@") length = number;
+    if (character === ",") parts.push(base.subarray(number, number + length));
+    if (character === ":") {
+      parts.push(delta.subarray(at, at + number));
+      at += number;
+    }
+    if (character === ";") {
+      const result = Buffer.concat(parts);
+      const sum = result.reduce((sum, byte, i) => (sum + byte * 256 ** (3 - (i % 4))) % 2 ** 32, 0);
+      return sum === number || !obeys("checksum") ? result.toString() : null;
+    }
+    number = 0;
+  }
+  return null;
+}
+
+// The adapter.
+
+const clients = new Map();
+
+async function fetchToken(url) {
+  const response = await fetch(url);
+  if (!response.ok) throw new Error(`the token endpoint responded ${response.status}`);
+  return response.text();
+}
+
+function report(name) {
+  const client = clients.get(name);
+  if (!client) return;
+  const topics = Object.fromEntries(client.options.topics.map((topic) => [topic, client.state(topic)]));
+  console.log(JSON.stringify({ client: name, status: client.status, topics }));
+}
+
+console.log(JSON.stringify({ ready: true }));
+for await (const line of createInterface({ input: process.stdin })) {
+  const command = JSON.parse(line);
+  const client = clients.get(command.client);
+  switch (command.do) {
+    case "follow": {
+      const token = command.tokenUrl && (() => fetchToken(command.tokenUrl));
+      clients.set(command.client, new Client({ ...command, token }, () => report(command.client)));
+      break;
+    }
+    case "setKeys":
+      client.setKeys(command.keys);
+      break;
+    case "refresh":
+      client.refresh();
+      break;
+    case "pause":
+      client.disconnect();
+      break;
+    case "resume":
+      client.connect();
+      break;
+    case "close":
+      clients.delete(command.client);
+      client.disconnect();
+  }
+}
+process.exit();
