@@ -1,7 +1,7 @@
 // The functions of the npm package resumable-stream, over a relay instead of Redis.
 //
 //	makeStream ──┬─▶ whoever called first
-//	             └─▶ a POST that stays open ──▶ topic PREFIX/ID ──▶ every reader, from the start of the text
+//	             └─▶ one POST after another ──▶ topic PREFIX/ID ──▶ every reader, from the start of the text
 //
 // The topic's first event has the type "begin": whoever published it owns the stream. Then comes the text, each event a part of it as a JSON
 // string. The topic ends with the text, so no reader waits for a message that was lost. If whoever makes the text dies, readers notice that
@@ -12,7 +12,8 @@
 
 const PART = 16_384; // UTF-16 code units in one event: as JSON, well below limits.event_bytes
 const SILENCE = 15_000; // ms that the relay may take to acknowledge an event
-const WINDOW = 64; // events that are sent ahead of the relay's acknowledgement
+const BATCH_EVENTS = 64; // in one request
+const BATCH_SIZE = 100_000; // UTF-16 code units from which a request is full: it stays below the 1 MB that proxies allow
 const ATTEMPTS = 8; // that may fail in a row, which takes ten seconds or so
 
 export function createResumableStreamContext({
@@ -141,7 +142,7 @@ async function countOf({ url, headers }) {
 class Text {
   events = [];
   done = false;
-  wake = () => {}; // called when there is more, or the text is done, or the relay has acknowledged something
+  wake = () => {}; // called when there is more, or the text is done
   #began = Date.now();
   #part = ""; // no event yet
   #timer = null;
@@ -190,54 +191,37 @@ class Text {
   }
 }
 
-// publish sends the events as they come, and those that the relay has not acknowledged again when the connection breaks. The relay knows them
-// by their number under the Idempotency-Key. Then it ends the topic.
+// publish sends the events as they come, and then ends the topic. Each request is complete before it waits for its response, because many
+// proxies buffer a request or its response. The relay knows a repeated event by its number under the Idempotency-Key.
 async function publish({ url, headers }, text) {
   const key = crypto.randomUUID();
   let committed = 0;
-  for (let failures = 0; ; await pause(failures)) {
-    const before = committed;
-    const attempt = new AbortController();
-    let sent = committed;
-    async function* body() {
-      const encoder = new TextEncoder();
-      for (;;) {
-        while (sent < Math.min(text.events.length, committed + WINDOW)) yield encoder.encode(text.events[sent++]);
-        if (text.done && sent === text.events.length) return;
-        await new Promise((done) => { text.wake = done; });
-      }
+  while (!text.done || committed < text.events.length) {
+    const batch = batchOf(text.events, committed);
+    if (batch.length === 0) {
+      await new Promise((done) => { text.wake = done; });
+      continue;
     }
-    let due = 0;
-    const watch = setInterval(() => {
-      if (committed < due) attempt.abort();
-      due = sent;
-    }, SILENCE);
-    let refusal;
-    try {
-      const response = await fetch(`${url}?end=true`, {
-        method: "POST", body: body(), duplex: "half", signal: attempt.signal,
-        headers: {
-          ...headers, "Content-Type": "text/event-stream", Accept: "application/x-ndjson",
-          "Idempotency-Key": key, "Freshet-Offset": String(committed),
-        },
-      });
-      if (!response.ok) refusal = { status: response.status, detail: await response.text() };
-      else for await (const line of linesOf(response.body)) {
-        const answer = JSON.parse(line);
-        committed = Math.max(committed, answer.count ?? 0);
-        text.wake();
-        if (answer.status) refusal = answer;
-      }
-      if (!refusal) return;
-    } catch (error) {
-      refusal = { status: 503, detail: error.message }; // the connection broke
-    } finally {
-      clearInterval(watch);
-      attempt.abort();
-    }
-    failures = committed > before ? 0 : failures + 1;
-    if (!isPassing(refusal.status) || failures > ATTEMPTS) throw new Error(refusal.detail);
+    const response = await request(url, {
+      method: "POST", body: batch.join(""),
+      headers: { ...headers, "Content-Type": "text/event-stream", "Idempotency-Key": key, "Freshet-Offset": String(committed) },
+    });
+    await response.text().catch(() => {}); // the status has said that all are committed
+    committed += batch.length;
   }
+  await request(url, { method: "DELETE", headers }, 410);
+}
+
+// batchOf returns the events of one request, from an index on.
+function batchOf(events, from) {
+  const batch = [];
+  let size = 0;
+  for (const event of events.slice(from, from + BATCH_EVENTS)) {
+    if (size >= BATCH_SIZE) break;
+    batch.push(event);
+    size += event.length;
+  }
+  return batch;
 }
 
 // ---- reading

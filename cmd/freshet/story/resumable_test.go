@@ -1,7 +1,14 @@
 package story
 
 import (
+	"bytes"
 	"context"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os/exec"
 	"strings"
 	"testing"
@@ -15,7 +22,7 @@ func TestResumableStream(t *testing.T) {
 	if err != nil {
 		t.Skip("no Node on this machine")
 	}
-	// Most connections live long enough for what is sent ahead of an acknowledgement, about 4 KB: the module gives up when nine in a row do not.
+	// Most connections live long enough for one request, about 4 KB: the module gives up when nine in a row do not.
 	for name, set := range map[string][]func(*proxy){"at peace": nil, "cut": {breaking(3, 15_000)}} {
 		t.Run(name, func(t *testing.T) {
 			relay := startProgram(t, "-dev", "-plain", "127.0.0.1:0", "-admin", "off", "-set", "retry=50ms", "-set", "drain=100ms")
@@ -28,6 +35,31 @@ func TestResumableStream(t *testing.T) {
 			}
 			t.Logf("%d connections were cut", between.count())
 		})
+	}
+}
+
+// Many proxies read a whole request before they pass it on, or before they pass on its response.
+func TestResumableStreamThroughABufferingProxy(t *testing.T) {
+	t.Parallel()
+	relay := startProgram(t, "-dev", "-plain", "127.0.0.1:0", "-admin", "off", "-set", "retry=50ms", "-set", "drain=100ms")
+	target, _ := url.Parse(relay.URL("plain"))
+	forward := httputil.NewSingleHostReverseProxy(target)
+	forward.ErrorLog = log.New(io.Discard, "", 0) // readers hang up
+	between := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
+		if err != nil {
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+			return
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		forward.ServeHTTP(w, r)
+	}))
+	defer between.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "node", "testdata/resumable/stream.mjs", between.URL, between.URL).CombinedOutput()
+	if err != nil || !strings.HasSuffix(string(out), "fine\n") {
+		t.Fatalf("%v\n%s", err, out)
 	}
 }
 
