@@ -14,7 +14,8 @@ var revokeCommand = &cli.Command{
 	Summary: "revoke tokens across the cluster",
 	Details: `Ends the streams that were opened with the tokens, at every relay of the cluster, within a
 second, and refuses the tokens from then on: all tokens of a user that were issued so far,
-or one token. Tokens issued later are valid if they have an "iat" claim.
+or one token. Tokens issued after the command has returned are valid if they have an "iat"
+claim. That claim has whole seconds, so -subject waits for the next one.
 
 	freshet revoke -subject ada
 	freshet revoke -token "$TOKEN"

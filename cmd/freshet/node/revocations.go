@@ -161,6 +161,7 @@ func (v *revocations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	nextSecond := time.Now().Truncate(time.Second).Add(time.Second)
 	v.log.Info("tokens revoked", "subjects", query["subject"], "tokens", len(query["token"]), "for", valid)
 	ctx, cancel := context.WithTimeout(r.Context(), adminTimeout)
 	defer cancel()
@@ -173,6 +174,10 @@ func (v *revocations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := v.member.Sync(ctx, revocationLog, id); err != nil {
 		writeProblem(w, http.StatusServiceUnavailable, "the tokens are revoked, but that is not on disk yet and a restart may undo it; try again: "+err.Error())
 		return
+	}
+	if query.Has("subject") {
+		// The claim iat has whole seconds, so a token that is signed in this one counts as revoked.
+		time.Sleep(time.Until(nextSecond))
 	}
 	w.WriteHeader(http.StatusNoContent)
 }

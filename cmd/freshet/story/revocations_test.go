@@ -79,10 +79,14 @@ func TestClusterStoryRevoke(t *testing.T) {
 	others := follow(s.members[1], zoe)
 	began := time.Now()
 	revoke(s.members[0], "ada")
+	renewed := token("ada")
 	for _, over := range streams {
 		<-over
 	}
 	t.Logf("the streams at three relays ended %v after the revocation began", time.Since(began))
+	if res := ask(s.members[0], renewed); res.Body.Close() != nil || res.StatusCode != http.StatusOK {
+		t.Errorf("a token that was signed right after the revocation gets %s", res.Status)
+	}
 	for _, m := range s.members {
 		refuses(m, ada, "ada")
 	}
