@@ -68,7 +68,7 @@ func problemOf(v *access.Verdict) *Problem {
 		status = http.StatusForbidden
 	}
 	p := newProblem(status, "%s", v.Detail)
-	p.Limit = v.Setting
+	p.Limit, p.subject = v.Setting, v.Subject
 	return p
 }
 

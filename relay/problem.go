@@ -26,6 +26,7 @@ type Problem struct {
 	partial *partialBatch // further members, if a batch failed during its commit
 	allow   string        // for Allow, with 405
 	after   time.Duration // for Retry-After, with 503
+	subject string        // for the access log: of the refused token, if its signature is valid
 }
 
 func (p *Problem) Error() string { return "relay: " + p.Detail }
@@ -53,6 +54,7 @@ func overLimit(status int, limit string, most int64, format string, args ...any)
 
 // write answers with the problem. It keeps headers that are set already, such as those of CORS.
 func (p *Problem) write(w http.ResponseWriter) {
+	recordOf(w).refused(p)
 	h := w.Header()
 	h.Set("Content-Type", "application/problem+json")
 	h.Set("Cache-Control", "no-store")

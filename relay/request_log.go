@@ -34,10 +34,11 @@ type requestRecord struct {
 	finish sync.Once
 
 	// owned by the goroutine that answers
-	attrs  []slog.Attr
-	status int
-	bytes  uint64
-	usage  *topic.Usage // nil = it reads no topic
+	attrs   []slog.Attr
+	status  int
+	bytes   uint64
+	usage   *topic.Usage // nil = it reads no topic
+	problem *Problem     // nil = it was not refused
 }
 
 // record returns the record of a request; nil = it is not logged. The relay logs the share Config.LogRequests of all
@@ -121,6 +122,26 @@ func (q *requestRecord) admitted(a *arrival) {
 	a.wanted.Usage = q.usage
 }
 
+// refused notes why the request is refused; nil = it is not.
+func (q *requestRecord) refused(p *Problem) {
+	if q != nil {
+		q.problem = p
+	}
+}
+
+// addRefusal adds the reason, and makes the refusal's status the logged one. An EventSource or a
+// browser's WebSocket is told inside a successful response, whose status is kept as sent_status.
+func (q *requestRecord) addRefusal() {
+	if q.problem.subject != "" {
+		q.add(slog.String("subject", q.problem.subject))
+	}
+	q.add(slog.String("reason", q.problem.Detail))
+	if q.status != q.problem.Status {
+		q.add(slog.Int("sent_status", q.status))
+		q.status = q.problem.Status
+	}
+}
+
 func (q *requestRecord) addUsage() {
 	keys := make([]string, len(q.usage.Keys))
 	for i, set := range q.usage.Keys {
@@ -164,6 +185,9 @@ func (q *requestRecord) over() {
 		}
 		if q.usage != nil {
 			q.addUsage()
+		}
+		if q.problem != nil {
+			q.addRefusal()
 		}
 		q.add(slog.Int("status", q.status), slog.Uint64("bytes", q.bytes), slog.Duration("duration", time.Since(q.began)))
 		q.log.LogAttrs(context.Background(), slog.LevelInfo, "request", q.attrs...)

@@ -3,12 +3,16 @@ package relay
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
 
 	"freshet/relay/access"
 	"freshet/relay/internal/eventloop"
@@ -126,3 +130,31 @@ type lendingBody struct {
 }
 
 func (b *lendingBody) UseBuffer(buffer *eventloop.Buffer) { b.lent = buffer }
+
+// A refusal is logged with its own status and reason, and with the subject only of a verified token.
+func TestRequestLogOfRefusals(t *testing.T) {
+	const secret = "a secret of thirty-two bytes or more"
+	log := new(lines)
+	r := newTestRelay(t, Config{LogRequests: 1, Log: slog.New(slog.NewJSONHandler(log, nil)), Access: access.Config{Secret: secret}})
+	bearer := func(key string, valid time.Duration) []string {
+		claims := jwt.MapClaims{"sub": "carol", "exp": time.Now().Add(valid).Unix()}
+		token, _ := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(key))
+		return []string{"Authorization", "Bearer " + token}
+	}
+	resuming := []string{"Accept", "text/event-stream", "Last-Event-ID", "1"}
+	for _, c := range []struct {
+		header []string
+		want   string
+	}{
+		{bearer(secret, -time.Hour), "401 <nil> carol the token has expired"},
+		{append(bearer(secret, -time.Hour), resuming...), "401 200 carol the token has expired"},
+		{bearer(secret, time.Hour), "403 <nil> carol the token may not read this topic"},
+		{bearer("forged", -time.Hour), "401 <nil> <nil> the token is not signed"},
+	} {
+		ask(r, "GET", "/events/paid", "", c.header...)
+		line := log.take(t)[0]
+		if got := fmt.Sprintln(line["status"], line["sent_status"], line["subject"], line["reason"]); !strings.HasPrefix(got, c.want) {
+			t.Errorf("logged %s, want %s", got, c.want)
+		}
+	}
+}

@@ -28,6 +28,8 @@ type Config struct {
 	Query    bool     // accept a token as access_token in the query
 	Ask      string   // URL of the application that decides about all other clients; "" = they may not read
 
+	OtherSecrets []string // verify tokens besides Secret, while that is rotated; ignored without Secret
+
 	Claim string   // name, or dotted path, of the claim that has a token's Rights; "" = freshet
 	Read  []string // patterns of the topics that any valid token may read; {sub} is its subject
 
@@ -39,8 +41,10 @@ type Config struct {
 // Weakness returns what makes the settings unsafe; "" = nothing is known.
 func (c Config) Weakness() string {
 	const least = 32 // RFC 7518, section 3.2
-	if n := len(c.Secret); n > 0 && n < least {
-		return fmt.Sprintf("access.secret has %d characters: it can be brute-forced from any token; use at least %d", n, least)
+	for _, secret := range c.secretTexts() {
+		if len(secret) < least {
+			return fmt.Sprintf("access.secret has %d characters: it can be brute-forced from any token; use at least %d", len(secret), least)
+		}
 	}
 	return ""
 }

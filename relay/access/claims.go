@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -17,18 +18,30 @@ const subjectPlaceholder = "{sub}"
 // A payload is a token's claims in the forms in which identity providers issue them.
 type payload struct {
 	jwt.RegisteredClaims
-	Sub     identifier      `json:"sub"`
-	JTI     identifier      `json:"jti"`
-	Freshet json.RawMessage `json:"freshet"`
-
-	raw json.RawMessage
+	members map[string]json.RawMessage // all claims
 }
 
+// UnmarshalJSON matches the names of claims exactly (RFC 7519, section 7.3). Struct tags would ignore
+// case, so that a private claim "Sub" could replace "sub".
 func (p *payload) UnmarshalJSON(text []byte) error {
-	type fields payload // without this method
-	err := json.Unmarshal(text, (*fields)(p))
-	p.Subject, p.ID, p.raw = string(p.Sub), string(p.JTI), append(p.raw[:0], text...)
-	return err
+	if err := json.Unmarshal(text, &p.members); err != nil {
+		return err
+	}
+	read := func(name string, target any) error {
+		if value, ok := p.members[name]; ok {
+			return json.Unmarshal(value, target)
+		}
+		return nil
+	}
+	return errors.Join(
+		read("iss", &p.Issuer),
+		read("sub", (*identifier)(&p.Subject)),
+		read("aud", &p.Audience),
+		read("exp", &p.ExpiresAt),
+		read("nbf", &p.NotBefore),
+		read("iat", &p.IssuedAt),
+		read("jti", (*identifier)(&p.ID)),
+	)
 }
 
 // An identifier is a JSON string or number. A number keeps its digits: as a float64, two large user
@@ -57,10 +70,7 @@ func (c Config) claimName() string { return cmp.Or(c.Claim, "freshet") }
 // claims combines the rights in a token's claim with those of every valid token.
 func (c Config) claims(p *payload) (Claims, error) {
 	claims := Claims{RegisteredClaims: p.RegisteredClaims}
-	value := p.Freshet
-	if c.claimName() != "freshet" {
-		value = findClaim(p.raw, c.Claim)
-	}
+	value := findClaim(p.members, c.claimName())
 	var text string
 	if json.Unmarshal(value, &text) == nil { // some providers' custom claims can only be strings
 		value = json.RawMessage(text)
@@ -78,15 +88,16 @@ func (c Config) claims(p *payload) (Claims, error) {
 
 // findClaim returns the member of a JSON object with that name, which may be a URL with dots, or
 // else the one at that dotted path; nil = none.
-func findClaim(object json.RawMessage, name string) json.RawMessage {
-	var members map[string]json.RawMessage
-	if json.Unmarshal(object, &members) != nil {
+func findClaim(members map[string]json.RawMessage, name string) json.RawMessage {
+	first, rest, nested := strings.Cut(name, ".")
+	if !nested || members[name] != nil {
+		return members[name]
+	}
+	var inner map[string]json.RawMessage
+	if json.Unmarshal(members[first], &inner) != nil {
 		return nil
 	}
-	if first, rest, nested := strings.Cut(name, "."); nested && members[name] == nil {
-		return findClaim(members[first], rest)
-	}
-	return members[name]
+	return findClaim(inner, rest)
 }
 
 // fillSubject puts a subject into a pattern of Config.Read. A subject that is not exactly one segment

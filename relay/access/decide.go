@@ -44,6 +44,7 @@ type Verdict struct {
 	Detail string // Reason as a sentence for the client
 
 	Setting string // the setting that an operator may have to change; "" = none
+	Subject string // of a refused token whose signature is valid, for logs; "" = none
 
 	// If Allowed.
 	Grant     *Grant            // ends the permission; nil = it does not end
@@ -166,7 +167,7 @@ func (rs *rules) judgePublisher(r *Request) Verdict {
 		v.open = false
 		return v
 	case !g.login.publish.match(r.Topic):
-		return no(Forbidden, wrongTopic, "the token may not publish to this topic; its claim "+rs.config.claimName()+".publish says what it may")
+		return *no(Forbidden, wrongTopic, "the token may not publish to this topic; its claim "+rs.config.claimName()+".publish says what it may").about(g)
 	}
 	return Verdict{Answer: Allowed, Grant: g, Publisher: g.login.publisher}
 }
@@ -207,11 +208,17 @@ func (rs *rules) login(token string) (*Grant, *Verdict) {
 	}
 	switch {
 	case rs.revoked.has(g.login):
-		return nil, &tokenRevoked
+		return nil, tokenRevoked.about(g)
 	case !time.Now().Before(g.login.expires):
-		return nil, &tokenExpired
+		return nil, tokenExpired.about(g)
 	}
 	return g, nil
+}
+
+// about returns a copy of a refusal that names the subject of the refused grant.
+func (v Verdict) about(g *Grant) *Verdict {
+	v.Subject = g.subject
+	return &v
 }
 
 var (

@@ -25,13 +25,10 @@ type signer struct {
 	gone atomic.Int64 // when it was removed, in Unix nanoseconds; 0 = it is valid
 }
 
-// keys are the signers. Each algorithm accepts only one kind of key. Otherwise an attacker could use a public key as
-// the secret, and sign tokens with it.
+// keys are the signers with public keys.
 type keys struct {
 	// static after construction
-	secret     *signer  // for HS256
-	methods    []string // algorithms that tokens may be signed with
-	url        string   // of a JWKS; "" = none
+	url        string // of a JWKS; "" = none
 	client     http.Client
 	withdraw   func(*signer)
 	background *background
@@ -50,17 +47,9 @@ type keys struct {
 	waiting  []func() // called after the current fetch
 }
 
-var publicMethods = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
-
 func (rs *rules) newKeys() *keys {
 	c := &rs.config
-	k := &keys{secret: &signer{key: []byte(c.Secret)}, withdraw: rs.withdraw, background: rs.background, metrics: rs.metrics, log: rs.log}
-	if c.Secret != "" {
-		k.methods = append(k.methods, jwt.SigningMethodHS256.Alg())
-	}
-	if c.Keys != "" {
-		k.methods = append(k.methods, publicMethods...)
-	}
+	k := &keys{withdraw: rs.withdraw, background: rs.background, metrics: rs.metrics, log: rs.log}
 	if isURL(c.Keys) {
 		k.url = c.Keys
 		k.client = http.Client{Transport: c.Transport, Timeout: fetchTimeout, CheckRedirect: noRedirects}
@@ -75,9 +64,6 @@ func isURL(keys string) bool {
 
 // find returns the signer that can have signed a token. The parser then checks the signature.
 func (k *keys) find(token *jwt.Token) (*signer, error) {
-	if token.Method == jwt.SigningMethodHS256 {
-		return k.secret, nil
-	}
 	k.mu.Lock()
 	signers, choose := k.signers, k.choose
 	k.mu.Unlock()
@@ -89,9 +75,8 @@ func (k *keys) find(token *jwt.Token) (*signer, error) {
 		return nil, err
 	}
 	if several, ok := key.(jwt.VerificationKeySet); ok { // the token names no single key
-		text := token.Raw[:strings.LastIndexByte(token.Raw, '.')]
 		for _, key = range several.Keys {
-			if token.Method.Verify(text, token.Signature, key) == nil {
+			if isSignedWith(token, key) {
 				break
 			}
 		}
@@ -100,6 +85,11 @@ func (k *keys) find(token *jwt.Token) (*signer, error) {
 		return s, nil
 	}
 	return nil, errors.New("access: no public key")
+}
+
+func isSignedWith(token *jwt.Token, key any) bool {
+	text := token.Raw[:strings.LastIndexByte(token.Raw, '.')]
+	return token.Method.Verify(text, token.Signature, key) == nil
 }
 
 func signerOf(signers []*signer, key any) *signer {

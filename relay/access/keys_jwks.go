@@ -97,7 +97,7 @@ func (s *keySet) choose(token *jwt.Token) (any, error) {
 		if kid != nil && name != string(key.Kid) {
 			continue
 		}
-		if known = true; key.Alg == "" || key.Alg == token.Method.Alg() {
+		if known = true; key.Alg == "" || sameAlgorithm(key.Alg, token.Method.Alg()) {
 			candidates.Keys = append(candidates.Keys, key.public)
 		}
 	}

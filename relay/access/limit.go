@@ -73,9 +73,9 @@ func (rs *rules) judgeReader(g *Grant, topic string) Verdict {
 	case v.Keys != nil:
 		return v
 	case g.login.mistake != nil:
-		return no(Forbidden, wrongTopic, fmt.Sprintf("the token may not read this topic; its claim %s.%v", claim, g.login.mistake))
+		return *no(Forbidden, wrongTopic, fmt.Sprintf("the token may not read this topic; its claim %s.%v", claim, g.login.mistake)).about(g)
 	default:
-		return no(Forbidden, wrongTopic, "the token may not read this topic; its claim "+claim+".read says what it may")
+		return *no(Forbidden, wrongTopic, "the token may not read this topic; its claim "+claim+".read says what it may").about(g)
 	}
 }
 

@@ -64,3 +64,40 @@ func TestReload(t *testing.T) {
 		expect(t, "after a mistake", read(renewed), "allowed")
 	}
 }
+
+// Adding or reordering secrets ends no grant. Removing one ends those that it signed.
+func TestRotatingTheSecret(t *testing.T) {
+	const old, fresh = testSecret, "another secret of thirty-two bytes"
+	a := mustNew(t, Config{Secret: old})
+	read := func(secret string) Verdict {
+		token := sign(t, jwt.SigningMethodHS256, []byte(secret), mayRead("private"))
+		return a.now(t, a.request(Read, "private", "", "Authorization: Bearer "+token))
+	}
+	reload := func(first string, others ...string) {
+		if err := a.Reload(Config{Secret: first, OtherSecrets: others}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ended := func(g *Grant) bool {
+		at, _ := g.Ends(time.Now())
+		return !time.Now().Before(at)
+	}
+	byOld := read(old).Grant
+	expect(t, "the new secret, too early", read(fresh), "not logged in, token_signature")
+
+	reload(old, fresh, "")
+	byFresh := read(fresh).Grant
+	expect(t, "an empty secret", read(""), "not logged in, token_signature")
+	reload(fresh, old)
+	expect(t, "the old secret in second place", read(old), "allowed")
+	expect(t, "an unknown secret", read("a third one"), "not logged in, token_signature")
+	if ended(byOld) || ended(byFresh) {
+		t.Errorf("after adding and reordering, ended: old %v, new %v", ended(byOld), ended(byFresh))
+	}
+
+	reload(fresh)
+	expect(t, "the removed secret", read(old), "not logged in, token_signature")
+	if !ended(byOld) || ended(byFresh) {
+		t.Errorf("after removing the old secret, ended: old %v, new %v", ended(byOld), ended(byFresh))
+	}
+}

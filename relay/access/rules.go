@@ -19,6 +19,7 @@ type rules struct {
 	config     Config
 	restricted bool // some topics are not public
 	public     patterns
+	secrets    secrets
 	keys       *keys
 	tokens     *tokens // nil = there are no keys, so no signed tokens
 	publishers []*publisher
@@ -69,7 +70,7 @@ func (a *Authorizer) newRules(c Config, before *rules) (*rules, error) {
 		_, err := f.read()
 		errs = append(errs, err)
 	}
-	if weakness := c.Weakness(); weakness != "" && c.Secret != before.config.Secret {
+	if weakness := c.Weakness(); weakness != "" && !slices.Equal(c.secretTexts(), before.config.secretTexts()) {
 		a.log.Warn("tokens can be forged", "reason", weakness)
 	}
 	return rs, errors.Join(errs...)
@@ -82,13 +83,16 @@ func (rs *rules) takeKeys(before *rules) {
 	}
 	// A grant does not know how its token came, so all of them end when one of the ways is closed.
 	sameWays := (c.Cookie == old.Cookie || old.Cookie == "") && (c.Query || !old.Query)
-	if sameWays && c.Secret == old.Secret && c.Keys == old.Keys && c.Issuer == old.Issuer && c.Audience == old.Audience &&
-		c.claimName() == old.claimName() && slices.Equal(c.Read, old.Read) {
-		rs.keys, rs.tokens = before.keys, before.tokens
-	} else {
-		rs.keys = rs.newKeys()
-		rs.tokens = rs.newTokens()
+	sameChecks := c.Keys == old.Keys && c.Issuer == old.Issuer && c.Audience == old.Audience
+	sameRights := c.claimName() == old.claimName() && slices.Equal(c.Read, old.Read)
+	if sameWays && sameChecks && sameRights {
+		rs.secrets, rs.keys = before.secrets, before.keys
 	}
+	if rs.keys == nil {
+		rs.keys = rs.newKeys()
+	}
+	rs.secrets = rs.secrets.next(c.secretTexts())
+	rs.tokens = rs.newTokens()
 	if c.Keys != "" && rs.keys.url == "" {
 		rs.files = append(rs.files, &file{key: "access.keys", path: c.Keys, take: rs.keys.readPEM})
 	}
@@ -121,8 +125,12 @@ func (rs *rules) takePublishers(before *rules) error {
 
 // retire ends the grants of keys and tokens that the next rules do not have.
 func (rs *rules) retire(after *rules) {
+	for _, s := range rs.secrets {
+		if !slices.Contains(after.secrets, s) {
+			rs.withdraw(s)
+		}
+	}
 	if rs.keys != nil && rs.keys != after.keys {
-		rs.withdraw(rs.keys.secret)
 		rs.keys.replace(nil, nil)
 	}
 	for _, p := range rs.publishers {

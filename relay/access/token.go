@@ -61,21 +61,22 @@ func TokenID(token string) string {
 // tokens checks and reads signed tokens.
 type tokens struct {
 	// static after construction
-	config Config
-	keys   *keys
-	parser *jwt.Parser
+	config  Config
+	secrets secrets
+	keys    *keys
+	parser  *jwt.Parser
 }
 
 func (rs *rules) newTokens() *tokens {
 	c := &rs.config
-	options := []jwt.ParserOption{jwt.WithValidMethods(rs.keys.methods), jwt.WithExpirationRequired(), jwt.WithLeeway(clockSkew)}
+	options := []jwt.ParserOption{jwt.WithValidMethods(c.methods()), jwt.WithExpirationRequired(), jwt.WithLeeway(clockSkew)}
 	if c.Issuer != "" {
 		options = append(options, jwt.WithIssuer(c.Issuer))
 	}
 	if c.Audience != "" {
 		options = append(options, jwt.WithAudience(c.Audience))
 	}
-	return &tokens{config: *c, keys: rs.keys, parser: jwt.NewParser(options...)}
+	return &tokens{config: *c, secrets: rs.secrets, keys: rs.keys, parser: jwt.NewParser(options...)}
 }
 
 // read returns the content of a token, or why it is invalid. If no known key has signed the token, it may be meant for
@@ -91,13 +92,17 @@ func (t *tokens) read(text string) (*login, *Verdict) {
 			return nil, errCritical // RFC 7515, section 4.1.11
 		}
 		var err error
-		if by, err = t.keys.find(token); err != nil {
+		if by, err = t.findSigner(token); err != nil {
 			return nil, err
 		}
 		return by.key, nil
 	})
 	if err != nil {
-		return nil, t.refuse(token, err)
+		refused := *t.refuse(token, err)
+		if errors.Is(err, jwt.ErrTokenInvalidClaims) { // claims are validated only after the signature
+			refused.Subject = p.Subject
+		}
+		return nil, &refused
 	}
 	c, err := t.config.claims(&p)
 	if err != nil {
@@ -118,6 +123,15 @@ func (t *tokens) read(text string) (*login, *Verdict) {
 	return l, nil
 }
 
+// findSigner returns the signer that can have signed a token. Each algorithm accepts only one kind of
+// key. Otherwise an attacker could use a public key as the secret, and sign tokens with it.
+func (t *tokens) findSigner(token *jwt.Token) (*signer, error) {
+	if token.Method == jwt.SigningMethodHS256 {
+		return t.secrets.find(token), nil
+	}
+	return t.keys.find(token)
+}
+
 func (t *tokens) refuse(token *jwt.Token, err error) *Verdict {
 	switch {
 	case errors.Is(err, errNoKeys):
@@ -131,7 +145,7 @@ func (t *tokens) refuse(token *jwt.Token, err error) *Verdict {
 			return undecided(malformed, "the token is damaged, or one of its claims sub, jti, iss, aud, exp, nbf and iat has the wrong type")
 		}
 		return undecided(malformed, "the token is not a JWT")
-	case token.Method == nil || !slices.Contains(t.keys.methods, token.Method.Alg()):
+	case token.Method == nil || !slices.Contains(t.config.methods(), token.Method.Alg()):
 		return undecided(algorithm, "the token is signed with an algorithm that is not taken here")
 	case !errors.Is(err, jwt.ErrTokenInvalidClaims):
 		return undecided(signature, "the token is not signed with a key that is known here")

@@ -28,7 +28,7 @@ func (l *loader) checkAccess() {
 		}
 	}
 	for _, text := range []struct{ key, value string }{
-		{"access.secret", a.Secret}, {"access.keys", a.Keys}, {"access.issuer", a.Issuer}, {"access.audience", a.Audience},
+		{secretKey, a.Secret + strings.Join(a.OtherSecrets, "")}, {"access.keys", a.Keys}, {"access.issuer", a.Issuer}, {"access.audience", a.Audience},
 	} {
 		if strings.ContainsFunc(text.value, func(r rune) bool { return r < ' ' || r == 0x7f }) {
 			l.complain(text.key, "has a line break or another control character in it")

@@ -152,6 +152,9 @@ type Access struct {
 	Ask      string   `key:"ask"`   // URL of the application
 	Claim    string   `key:"claim"` // that has a token's rights
 	Read     []string `key:"read"`  // patterns for any valid token, with {sub}
+
+	// OtherSecrets follow Secret where the file gives a list. They verify tokens, and sign none.
+	OtherSecrets []string
 }
 
 // CORS says which pages of other sites may subscribe.

@@ -105,6 +105,10 @@ func (d *document) value(path string, node *yaml.Node, v reflect.Value) {
 	if d.needsQuotes(path, node) || isNull(node) {
 		return // "key:" with nothing after it leaves the default
 	}
+	if path == secretKey && node.Kind == yaml.SequenceNode {
+		d.secrets(node)
+		return
+	}
 	switch target := v.Addr().Interface().(type) {
 	case *[]Feed:
 		if node.Kind != yaml.SequenceNode {

@@ -26,6 +26,8 @@ func (d *document) noteEmptyReference(path, written, expanded string) {
 		switch {
 		case slices.Contains(restrictions, path) && isBlank(expanded):
 			d.emptied[path] = fmt.Sprintf("the environment variable %s is empty, which would turn this check off: set it, or write ${%[1]s:-} to allow that", name)
+		case strings.HasPrefix(path, secretKey+"[") && isBlank(expanded):
+			d.emptied[path] = fmt.Sprintf("the environment variable %s is empty, which would drop this secret: set it, or write ${%[1]s:-} to allow that", name)
 		case grantPath.MatchString(path) && (isBlank(expanded) || strings.HasSuffix(written, match[0]+"*")):
 			d.emptied[path] = fmt.Sprintf("the environment variable %s is empty, which would widen this pattern: set it", name)
 		}

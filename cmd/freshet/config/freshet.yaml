@@ -127,7 +127,8 @@ access:                       # authentication of readers; all topics are public
                               # "*"
   secret: ""                  # HS256 secret for JWTs, at least 32 characters. The claim "freshet"
                               # grants access: {"read": ["account/7"], "publish": ["scores/*"]}. See
-                              # "freshet token"
+                              # "freshet token". For a rotation, a list of up to 8 in this file: the
+                              # first signs, and all verify
   keys: ""                    # public keys for JWTs: a PEM file, reloaded on change, or a JWKS URL
   issuer: ""                  # required "iss" claim; "": not checked
   audience: ""                # required "aud" claim; "": not checked

@@ -164,7 +164,8 @@ func parseNumber(text string) (float64, error) {
 func Changes(a, b *Config) (changed []string) {
 	was := keys(a)
 	for i, k := range keys(b) {
-		if !reflect.DeepEqual(was[i].value.Interface(), k.value.Interface()) {
+		othersChanged := k.path == secretKey && !slices.Equal(a.Access.OtherSecrets, b.Access.OtherSecrets)
+		if othersChanged || !reflect.DeepEqual(was[i].value.Interface(), k.value.Interface()) {
 			changed = append(changed, k.path)
 		}
 	}
@@ -178,6 +179,9 @@ func (c *Config) Take(from *Config, names []string) {
 		if slices.Contains(names, k.path) {
 			k.value.Set(theirs[i].value)
 		}
+	}
+	if slices.Contains(names, secretKey) {
+		c.Access.OtherSecrets = from.Access.OtherSecrets
 	}
 }
 
@@ -204,6 +208,9 @@ func (c *Config) SharedSum() uint64 {
 			value, _ := json.Marshal(k.value.Interface()) // follows pointers, which %#v prints as addresses
 			fmt.Fprintf(h, "%s %s\n", k.path, value)
 		}
+	}
+	for _, secret := range c.Access.OtherSecrets {
+		fmt.Fprintf(h, "%s %q\n", secretKey, secret)
 	}
 	return binary.BigEndian.Uint64(h.Sum(nil)) | 1
 }

@@ -72,16 +72,17 @@ func takesTokens(c *config.Config) bool {
 // AccessConfig returns the settings of c that say who may read and who may publish.
 func AccessConfig(c *config.Config) access.Config {
 	a := access.Config{
-		Public:   c.Access.Public,
-		Secret:   c.Access.Secret,
-		Keys:     c.Access.Keys,
-		Issuer:   c.Access.Issuer,
-		Audience: c.Access.Audience,
-		Cookie:   c.Access.Cookie,
-		Query:    c.Access.Query,
-		Ask:      c.Access.Ask,
-		Claim:    c.Access.Claim,
-		Read:     c.Access.Read,
+		Public:       c.Access.Public,
+		Secret:       c.Access.Secret,
+		OtherSecrets: c.Access.OtherSecrets,
+		Keys:         c.Access.Keys,
+		Issuer:       c.Access.Issuer,
+		Audience:     c.Access.Audience,
+		Cookie:       c.Access.Cookie,
+		Query:        c.Access.Query,
+		Ask:          c.Access.Ask,
+		Claim:        c.Access.Claim,
+		Read:         c.Access.Read,
 	}
 	for _, t := range c.Publish.Tokens {
 		a.Publishers = append(a.Publishers, access.Publisher(t))
