@@ -189,7 +189,7 @@ func TestNewAnswerReplacesTheLimit(t *testing.T) {
 	}
 }
 
-// A renewed token may grant other keys, so a limited client that keeps a state gets it again.
+// A client that keeps a state gets it again if its renewed token grants other keys.
 func TestRenewedTokenBringsTheState(t *testing.T) {
 	const onlyA, onlyB = `{"read": ["r"], "grants": [{"topics": ["q"], "keys": ["a"]}]}`, `{"read": ["r"], "grants": [{"topics": ["q"], "keys": ["b"]}]}`
 	const all = `{"read": ["*"]}`
@@ -197,7 +197,9 @@ func TestRenewedTokenBringsTheState(t *testing.T) {
 		{"/events/q?from=state", onlyA, onlyB, "[{b}]"},
 		{"/events/q?from=state&every=1s&delta=true", onlyA, all, "[{a} {b}]"},
 		{"/events?topic=r&topic=q&from=state", onlyA, onlyB, "[{c} {b}]"},
+		{"/events/q?from=state", all, onlyB, "[{b}]"},
 		// Other clients resume as always.
+		{"/events/q?from=state", onlyA, onlyA, "[]"},
 		{"/events/q?from=state", all, all, "[]"},
 		{"/events/q?from=oldest", onlyA, onlyA, "[]"},
 		{"/events/q?from=state&control=off", onlyA, onlyA, "[]"},

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -44,5 +45,43 @@ func TestGrants(t *testing.T) {
 			}
 		}
 		newMirror(t, granted, []*site{o}, withPublic()).expect("t?from=state", granted, 403)
+	})
+}
+
+// The id of a limited viewer tells a mirror, as it tells the cluster, whether the limit has changed.
+func TestResumeWithAnotherLogin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		granting := func(key string) string {
+			token, err := origin.Token{
+				Grants: []origin.Grant{{Topics: []string{"t"}, Keys: []string{key}}}, Expires: time.Now().Add(time.Hour),
+			}.Sign(testSecret)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return token
+		}
+		o := newOrigin(t, smallLimits, withPublic())
+		m := newMirror(t, signed(t, "mirror", time.Hour), []*site{o}, withPublic())
+		o.change("POST", "t?key=a&id=first", "1")
+		o.change("POST", "t?key=b&id=second", "2")
+		logins := []string{granting("a"), granting("b"), signed(t, "ada", time.Hour)}
+		states := [][]string{{`"key":"a"`}, {`"key":"b"`}, {`"key":"a"`, `"key":"b"`}}
+		for before := range logins {
+			var page struct{ ID string }
+			if err := json.Unmarshal([]byte(o.expect("t?from=state", logins[before], 200)), &page); err != nil {
+				t.Fatal(err)
+			}
+			for after := range logins {
+				want := append([]string{`"reset":["t"]`}, states[after]...)
+				if before == after {
+					want = []string{`"events":[]`}
+				}
+				target := "t?from=state&last_event_id=" + page.ID
+				got := m.expect(target, logins[after], 200, want...)
+				if atOrigin := o.expect(target, logins[after], 200); got != atOrigin {
+					t.Errorf("%s:\n got %s\nwant %s", target, got, atOrigin)
+				}
+			}
+		}
 	})
 }

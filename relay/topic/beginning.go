@@ -169,8 +169,8 @@ func (r *reader) enter(b *beginning, from Start) {
 		}
 	}
 	_, err := ringbuf.ParsePlace(from.After)
-	r.atOriginID = from.After != "" && err != nil && !r.merged
-	if r.archive = b.archive; r.archive != nil && r.merged && from.After != "" && err != nil {
+	r.atOriginID = from.After != "" && err != nil && !r.placesOnly
+	if r.archive = b.archive; r.archive != nil && r.placesOnly && from.After != "" && err != nil {
 		r.archive.id = digestOf([]byte(from.After)).at(ringbuf.Position{})
 	}
 	r.last = []byte(r.openingID(from, b.gap != ""))

@@ -76,27 +76,25 @@ func (b *batch) offerGapWithoutIDs(r *reader, e *ringbuf.Event, id []byte) bool 
 	return b.offerControl(r, sse.TypeGap, gap{Topic: r.sub.topic.name, Reason: logged.Reason}, string(id))
 }
 
-// readLoginEnd ends a stream whose login has ended. Its client may come back with other keys if the
-// application has said so, or if it is limited: the relay has not seen its next token. If such a client
-// keeps a state, its last id brings that again: it lacks the values of new keys, and holds those of lost ones.
-func (r *reader) readLoginEnd(b *batch) readResult {
-	readers := b.merge.readers // the limits of the other topics may change, too
-	needsState := r.sub.is(stateful) && (r.newLimit || slices.ContainsFunc(readers, func(other reader) bool { return other.limited }))
-	for i := range readers {
-		if other := &readers[i]; needsState && other.sub != nil && other.gap == nil {
-			other.oweState()
-			other.last = []byte(other.resumeID())
-		}
+// readNewLimit ends a stream whose client may now read other keys.
+func (r *reader) readNewLimit(b *batch) readResult {
+	if r.sub.is(stateful) && !b.merge.mark.isSet() {
+		b.merge.oweStates()
 	}
-	fits := true
-	if r.newLimit {
-		fits = b.offerControl(r, sse.TypeAuth, auth{Reason: authChanged}, r.resumeID())
-	} else if needsState {
-		fits = b.offerProgress(r, r.resumeID())
-	}
-	if !fits {
+	if !b.offerControl(r, sse.TypeAuth, auth{Reason: authChanged}, r.resumeID()) {
 		return readFull
 	}
 	r.ending = EndingLogin
 	return readAgain
+}
+
+// oweStates makes the next id bring the state of all topics. For a relay that knows no limitMark, that
+// is the only sign that a client without a mark now has a limit.
+func (m *merge) oweStates() {
+	for i := range m.readers {
+		if r := &m.readers[i]; r.sub != nil && r.gap == nil {
+			r.oweState()
+			r.last = []byte(r.resumeID())
+		}
+	}
 }

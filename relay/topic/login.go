@@ -239,9 +239,9 @@ func (r *reader) checkLogin() {
 	next := ends.Add(authSpread * time.Duration(s.rank) / ranks)
 	withdrawn := !now.Before(ends) && ends.Unix() < l.ends
 	if l.ends = ends.Unix(); withdrawn || !now.Before(next) {
-		if r.replica == nil && !s.is(quiet) {
-			replaced, ok := l.Login.(interface{ Replaced() bool })
-			r.loginEnd, r.newLimit = true, ok && replaced.Replaced()
+		replaced, ok := l.Login.(interface{ Replaced() bool })
+		if ok && replaced.Replaced() && r.replica == nil && !s.is(quiet) {
+			r.newLimit = true
 		} else {
 			r.ending = EndingLogin
 		}

@@ -14,6 +14,7 @@ type merge struct {
 	turn    int // index of the reader that is asked next
 	ending  Ending
 	costly  bool // its next batch may cost more than it is worth
+	mark    limitMark
 	payer   payer
 	usage   *Usage
 }
@@ -80,6 +81,7 @@ type batch struct {
 	// scratch space
 	item       Item
 	id, places []byte
+	position   positionText
 	events     [32]ringbuf.Event
 }
 
@@ -114,7 +116,7 @@ func (b *batch) offerEvent(r *reader, e *ringbuf.Event, id []byte, inState bool)
 	if !b.offer(r, id) {
 		return false
 	}
-	r.atOriginID = e.OwnID && !inState && !r.merged
+	r.atOriginID = e.OwnID && !inState && !r.placesOnly
 	b.delivered++
 	b.merge.usage.addEvents(1)
 	return true
@@ -138,6 +140,9 @@ func (b *batch) offer(r *reader, id []byte) bool {
 		r.last = id
 		b.places = b.merge.appendPlaces(b.places[:0], b.index)
 		b.item.ID, r.last = b.places, last
+	} else if b.merge.mark.isSet() {
+		b.places = b.merge.appendMarked(b.places[:0], id)
+		b.item.ID = b.places
 	}
 	before := len(b.text)
 	b.text = b.encoder.Append(b.text, &b.item)

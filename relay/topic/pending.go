@@ -145,6 +145,9 @@ func (p *Pending) lacks(n need) bool {
 
 // lacksEarlier reports whether the client asks for events that may be older than the log.
 func (p *Pending) lacksEarlier() bool {
+	if p.from.State { // the ids of an archive's events cannot say that a state is owed
+		return false
+	}
 	b, archive := p.beginning.Load(), p.topic.set.config.Archive
 	return p.reaches && archive != nil && (b.gap != "" || p.from.fromFirst()) && b.catchup == nil && !p.topic.erased.Load() && archive.Has(p.topic.name)
 }

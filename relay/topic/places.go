@@ -13,6 +13,7 @@ import (
 //
 // It has the number of the event's topic in the request, and the places in all topics. Each place is the id on a stream of that topic alone,
 // if origins set no ids. The place is empty if the topic ended before the client saw any of its events.
+// A limitMark can follow the last place.
 
 // maxPlaces is the largest such id, in bytes. 32 places fit, unless some are of clients that are catching up.
 const maxPlaces = 1024
@@ -20,7 +21,7 @@ const maxPlaces = 1024
 // appendPlaces appends the id of a block of the i-th topic.
 func (m *merge) appendPlaces(dst []byte, i int) []byte {
 	if len(m.readers) == 1 {
-		return append(dst, m.readers[0].last...)
+		return m.appendMarked(dst, m.readers[0].last)
 	}
 	before := len(dst)
 	for _, shorten := range [...]bool{false, true} {
@@ -33,11 +34,21 @@ func (m *merge) appendPlaces(dst []byte, i int) []byte {
 				dst = append(dst, id...)
 			}
 		}
+		dst = m.mark.appendTo(dst)
 		if len(dst)-before <= maxPlaces {
 			break
 		}
 	}
 	return dst
+}
+
+// appendMarked appends the id of a block on a stream of one topic.
+func (m *merge) appendMarked(dst, id []byte) []byte {
+	if len(id) == 0 {
+		return dst
+	}
+	dst = append(dst, id...)
+	return m.mark.appendTo(dst)
 }
 
 // withoutLost removes the position on a lost branch from the id of a place.
@@ -62,6 +73,7 @@ func parsePlaces(id string) ([]Start, bool) {
 	if !found || err != nil || strconv.FormatUint(n, 10) != number || len(id) > maxPlaces {
 		return nil, false
 	}
+	rest, mark := cutLimitMark(rest)
 	places := strings.Split(rest, ",")
 	if int(n) >= len(places) {
 		return nil, false
@@ -71,7 +83,10 @@ func parsePlaces(id string) ([]Start, bool) {
 		if place == "" {
 			continue
 		}
-		all[i] = After(place)
+		all[i] = afterUnmarked(place)
+		if mark.isSet() {
+			all[i].former = formerLimits{mark, len(places)}
+		}
 		if _, err := ringbuf.ParsePlace(all[i].After); err != nil {
 			return nil, false
 		}

@@ -30,8 +30,7 @@ type backlog struct {
 	archive  *archiveProgress
 	state    *stateProgress
 	catchup  *catchup
-	loginEnd bool          // the last id, and the end
-	newLimit bool          // with loginEnd: freshet.auth
+	newLimit bool          // freshet.auth, and the end
 	keysAck  bool          // freshet.keys
 	expires  time.Duration // freshet.auth, with the time that is left
 }
@@ -70,8 +69,8 @@ func (r *reader) read(b *batch) readResult {
 			r.moveTo(log)
 		case r.gap != nil: // first, since any other item would move the client's id past it
 			result = r.readGap(b)
-		case r.loginEnd:
-			result = r.readLoginEnd(b)
+		case r.newLimit:
+			result = r.readNewLimit(b)
 		case s.loginIsDue():
 			r.checkLogin()
 		case r.expires > 0:

@@ -10,7 +10,8 @@ import (
 type ids struct {
 	last []byte // resumes this topic; kept for several topics and for pages; empty = as the URL says
 
-	merged     bool // the stream has several topics, so every id must be a place
+	merged     bool // the stream has several topics
+	placesOnly bool // no id may be an origin's: the stream has several topics, or a limitMark
 	archived   bool // the topic has an archive, which knows only the origin's ids
 	atOriginID bool // the client's last id is an origin's
 }
@@ -42,7 +43,7 @@ func (d idDigest) at(p ringbuf.Position) string {
 // eventID returns the id of an event of the log or the archive, valid until the next call.
 func (r *reader) eventID(b *batch, e *ringbuf.Event) []byte {
 	switch {
-	case e.OwnID && !r.merged:
+	case e.OwnID && !r.placesOnly:
 		return e.ID
 	case r.catchup != nil:
 		return b.keepID(ringbuf.Place{At: e.At, Lost: r.catchup.lost}.String())
@@ -51,7 +52,22 @@ func (r *reader) eventID(b *batch, e *ringbuf.Event) []byte {
 	case r.archived:
 		return b.keepID(digestOf(e.ID).at(e.At))
 	}
-	return b.keepID(e.At.String())
+	return b.position.of(e.At)
+}
+
+// A positionText remembers the text of one position, since streams in a row deliver the same event.
+type positionText struct {
+	at   ringbuf.Position
+	text []byte
+}
+
+// of returns the text of a position, valid until the next call.
+func (p *positionText) of(at ringbuf.Position) []byte {
+	if at != p.at || p.text == nil {
+		p.at = at
+		p.text = append(p.text[:0], at.String()...)
+	}
+	return p.text
 }
 
 // place returns the id of the cursor.
@@ -83,7 +99,7 @@ func (r *reader) openingID(from Start, gap bool) string {
 	switch {
 	case r.archive != nil:
 		return r.archive.id
-	case from.After != "" && (err == nil || !r.merged):
+	case from.After != "" && (err == nil || !r.placesOnly && !from.State):
 		return from.id()
 	case gap && from.From == FromStart:
 		return r.ring.Before(ringbuf.Cursor{}).String()
@@ -98,12 +114,13 @@ func (s *Set) idAfterEnd(topic string, from Start) string {
 	if _, err := ringbuf.ParsePlace(from.After); from.After == "" || err == nil {
 		return from.id()
 	}
+	place := firstPlace
 	if ring := s.events(topic); ring != nil {
 		if at, found := ring.Find(from.After); found == ringbuf.Known {
-			return ring.Before(at).String()
+			place = ring.Before(at).String()
 		}
 	}
-	return firstPlace
+	return Start{After: place, State: from.State}.id()
 }
 
 // needsPosition reports whether the client should trade its last id for a position. The log forgets

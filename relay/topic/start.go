@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -24,6 +25,10 @@ type Start struct {
 
 	offset stateOffset // with State: the part that the client has
 	digest idDigest    // of the id that the origin gave to the event After
+
+	former   formerLimits
+	limited  bool   // the client keeps the state of only some keys, so an origin's id brings the state
+	markedID string // the client's id, if it is of one topic and has a limitMark
 }
 
 // From is where a client without an id begins.
@@ -45,6 +50,19 @@ const endMark = "~end"
 
 // After returns the Start of a client with that last event id. An origin's id can look like one with a mark; see resolve.
 func After(id string) Start {
+	if rest, mark := cutLimitMark(id); mark.isSet() {
+		from := afterUnmarked(rest)
+		if _, err := ringbuf.ParsePlace(from.After); err == nil { // otherwise the id is an origin's
+			from.former = formerLimits{mark, 1}
+			from.markedID = id
+			return from
+		}
+	}
+	return afterUnmarked(id)
+}
+
+// afterUnmarked is After for an id without a limitMark.
+func afterUnmarked(id string) Start {
 	if !sse.UsableID(id) {
 		return Start{From: FromUnknown}
 	}
@@ -62,14 +80,14 @@ func After(id string) Start {
 
 // resolve returns the Start in a topic's log. If an event has the client's id, with its mark, the id is an origin's.
 func (from Start) resolve(ring *ringbuf.Ring) Start {
-	if !from.State && !from.SeenEnd && from.digest == 0 {
+	if !from.State && !from.SeenEnd && from.digest == 0 && from.markedID == "" {
 		return from
 	}
-	id := from.id()
+	id := cmp.Or(from.markedID, from.id())
 	if _, found := ring.Find(id); found == ringbuf.Unknown {
 		return from
 	}
-	return Start{After: id, Quiet: from.Quiet, Stateful: from.Stateful}
+	return Start{After: id, State: from.limited, Quiet: from.Quiet, Stateful: from.Stateful}
 }
 
 // id returns the id that gives the same Start again; "" = the client came without an id.

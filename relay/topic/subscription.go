@@ -60,6 +60,7 @@ type Subscription struct {
 	set     *Set
 	parts   []Part
 	limits  []Limit
+	mark    limitMark
 	filters filters
 	cost    time.Duration // of the filters
 	usage   *Usage
@@ -78,15 +79,18 @@ func (s *Set) Probe(req *Request) *Refusal {
 	open := false
 	for _, p := range req.Parts {
 		err := s.Over(p.Topic, p.From)
-		if err != nil && len(req.Parts) == 1 {
+		if err != nil && err != ErrEnded && len(req.Parts) == 1 {
 			return &Refusal{p.Topic, err}
 		}
 		open = open || err == nil
 	}
-	if !open {
-		return &Refusal{Err: ErrEnded}
+	switch {
+	case open || req.hasOtherLimits(req.mark()): // an ended topic still has its state
+		return nil
+	case len(req.Parts) == 1:
+		return &Refusal{req.Parts[0].Topic, ErrEnded}
 	}
-	return nil
+	return &Refusal{Err: ErrEnded}
 }
 
 // Subscribe joins the topics of a request. The caller has decided that the client may read them.
@@ -96,6 +100,7 @@ func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
 		sub.usage.Keys = make([]*ringbuf.KeySet, len(req.Parts))
 		copy(sub.usage.Keys, sub.filters)
 	}
+	sub.mark = req.applyLimits()
 	sub.payer = payer{req.Meter, req.Client}
 	sub.charge = filterCharge{holding{quota: req.Filters}, holding{quota: req.LargeFilters}}
 	if err := sub.charge.resize(req.Client, sub.filters); err != nil {
@@ -261,10 +266,13 @@ func (sub *Subscription) enter(m *merge, holder *clients.Holder, plain *Subscrib
 	rank, told := sub.set.drain.drawRank(), new(int64)
 	m.payer, m.costly = sub.payer, sub.filters != nil || sub.every > 0
 	m.usage = sub.usage
+	m.mark = sub.mark
 	for i, p := range sub.parts {
 		r := &m.readers[i]
 		r.limited = sub.limits != nil && sub.limits[i] != nil
-		if r.merged = len(sub.parts) > 1; p.Pending == nil {
+		r.merged = len(sub.parts) > 1
+		r.placesOnly = r.merged || sub.mark.isSet()
+		if p.Pending == nil {
 			r.sub, r.last = nil, []byte(sub.set.idAfterEnd(p.Topic, p.From))
 			continue
 		}
