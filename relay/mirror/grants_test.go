@@ -32,9 +32,12 @@ func TestGrants(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		time.Sleep(2 * time.Second)
-		for _, take := range viewers {
-			text := take()
-			if expectParts(t, text, "own0.57", "own2.59"); strings.Contains(text, "other") {
+		for i, take := range viewers {
+			text, lastIDs := take(), []string{"own0.57", "own2.59"}
+			if i == len(viewers)-1 { // with from=state the ids are marked positions, in base 36
+				lastIDs = []string{"data: own0", "-1m~k", "data: own2", "-1o~k"}
+			}
+			if expectParts(t, text, lastIDs...); strings.Contains(text, "other") {
 				t.Errorf("got %s", text)
 			}
 		}
@@ -72,7 +75,7 @@ func TestResumeWithAnotherLogin(t *testing.T) {
 				t.Fatal(err)
 			}
 			for after := range logins {
-				want := append([]string{`"reset":["t"]`}, states[after]...)
+				want := append(states[after], `"reset":["t"]`)
 				if before == after {
 					want = []string{`"events":[]`}
 				}
