@@ -109,6 +109,7 @@ func TestListRecoversWithTheSourceThatHadTheGap(t *testing.T) {
 			r.wantState("slow/list", 2, partial)
 		}
 		r.post("a/quiet", `{"n":1}`)
+		r.post("a/x", `{"n":9}`)
 		for _, loss := range []string{"gap", "no object"} {
 			r.post("a/x", `{"n":1}`, loss)
 			want(true)
@@ -117,7 +118,7 @@ func TestListRecoversWithTheSourceThatHadTheGap(t *testing.T) {
 			r.post("a/x", `{"n":3}`)
 			want(false)
 		}
-		r.wantState("wide", 2, true) // any of its keys may be the source's
+		r.wantState("wide", 3, true) // any of its keys may be the source's
 		r.post("a/secret", "hidden=1", "gap")
 		want(false)
 		if page := r.request("GET", "/list?from=oldest&format=json", "").Body.String(); strings.Contains(page, "secret") {

@@ -9,36 +9,34 @@ import (
 	"time"
 
 	"freshet/cluster"
-	"freshet/cmd/freshet/config"
+	"freshet/cluster/agree"
 	"freshet/cmd/freshet/internal/transform"
-	"freshet/origin"
-	"freshet/origin/sse"
 	"freshet/ringbuf"
 )
 
 const (
-	roundEvents = 8192        // a round is committed when it has this many
-	retryAfter  = time.Second // at most
+	stepTime    = 50 * time.Millisecond // after so long, a program's source makes way for the others
+	retryAfter  = time.Second           // at most
 	stopTimeout = 2 * time.Second
 )
 
-// A view is one configured view at this relay.
+// A view is one configured view at this relay. It does the I/O for the readers of its sources.
 type view struct {
 	// Static once it runs.
-	config.View
+	*rules
 	all    *Views
-	name   string
-	merges bool          // its program may output patches
-	began  time.Time     // of earlier events, a source without a cursor passes on only the state
 	wakeup chan struct{} // capacity 1
 
 	// Owned by run.
-	runner transform.Runner
-	items  []origin.Output
-	batch  []ringbuf.Submission
-	warned time.Time
-
-	keyPerSource bool // it is a list whose keys are the sources' names, so a gap concerns one key
+	runner    transform.Runner
+	round     round
+	turns     []turn // of the round
+	step      step
+	stepEnds  time.Time
+	reach     reach
+	holds     []*cluster.Hold // of the logs in round.rings
+	committed lastCommits
+	warned    time.Time
 
 	// Guarded by mu.
 	mu      sync.Mutex
@@ -47,117 +45,67 @@ type view struct {
 	counts  Census
 }
 
-// A schedule says when a source needs its view's goroutine. It is guarded by view.mu.
-type schedule struct {
-	announced uint64    // the newest event that the cluster has reported
-	changed   bool      // the log must be inspected again
-	dropped   bool      // this relay no longer owns it
-	queued    bool      // it is in view.ready
-	asleep    bool      // it waits for its timer, and new events change nothing
-	due       time.Time // of the oldest output that is not committed; zero = there is none
-	timer     *time.Timer
-	wakeAt    time.Time // when the timer fires; zero = it does not run
+// A turn is a source's part of a round.
+type turn struct {
+	*source
+	result
+	first, end int   // of its outputs in round.batch
+	records    bool  // the record from before the step follows them
+	err        error // why the step does not count
 }
 
-// own adds or drops a source.
-func (v *view) own(log string, owner bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	switch s := v.sources[log]; {
-	case owner && s == nil:
-		s = &source{view: v, log: log, topic: sse.TopicOfLog(log), schedule: schedule{changed: true}}
-		s.output = cmp.Or(v.Topic, v.Prefix+s.topic)
-		s.outputLog = sse.LogName(s.output)
-		_, s.invalid = sse.ParsePublishedTopic(s.output)
-		v.sources[log] = s
-		v.enqueue(s)
-	case !owner && s != nil:
-		delete(v.sources, log)
-		s.dropped = true
-		v.enqueue(s)
-	}
-}
+var errOpening = errors.New("a log is not complete at this relay yet")
 
-func (v *view) notify(log string, head uint64) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if s := v.sources[log]; s != nil {
-		if s.announced, s.changed = head, s.changed || head == 0; s.changed || !s.asleep {
-			v.enqueue(s)
-		}
-	}
-}
-
-// enqueue makes a source part of the next round. The caller holds mu.
-func (v *view) enqueue(s *source) {
-	if s.due.IsZero() {
-		s.due = time.Now()
-	}
-	if !s.queued {
-		if s.queued, v.ready = true, append(v.ready, s); len(v.ready) == 1 {
-			signal(v.wakeup)
-		}
-	}
-}
-
-// run commits rounds until stop is closed. Then it records all cursors, for the view that replaces it.
-func (v *view) run(ctx context.Context, stop <-chan struct{}) {
-	for {
+// run commits rounds until stop ends, which ctx implies. Then it records all cursors, for the view that
+// replaces it. It stops within one run of the program.
+func (v *view) run(ctx, stop context.Context) {
+	stopping := func() bool { return stop.Err() != nil }
+	overdue := func() bool { return time.Now().After(v.stepEnds) }
+	for !stopping() {
 		select {
 		case <-v.wakeup:
-			v.round(ctx)
-		case <-stop:
-			v.mu.Lock()
-			sources, ready := v.sources, v.ready
-			v.sources = map[string]*source{}
-			v.mu.Unlock()
-			v.batch = v.batch[:0]
-			for _, s := range sources {
-				if ready = append(ready, s); s.isUnrecorded() {
-					v.batch = append(v.batch, s.record())
-				}
+			v.round = round{
+				layout: v.all.current.Load().layout, runner: &v.runner, reach: &v.reach,
+				stopping: stopping, overdue: overdue, batch: v.round.batch,
 			}
-			ctx, cancel := context.WithTimeout(ctx, stopTimeout)
-			defer cancel()
-			v.all.node.CommitBatch(ctx, v.batch)
-			for _, s := range ready {
-				s.release()
-			}
-			return
+			v.playRound(ctx, stop)
+		case <-stop.Done():
 		}
 	}
+	v.close(ctx)
 }
 
-// round takes a step for each ready source, and commits their outputs together.
-func (v *view) round(ctx context.Context) {
-	var sources []*source
-	for len(v.batch) < roundEvents {
-		v.mu.Lock()
-		if len(v.ready) == 0 || len(sources) > 0 && v.ready[0].inRound {
-			v.mu.Unlock()
+// playRound takes a step for each ready source, and commits their outputs together.
+func (v *view) playRound(ctx, stop context.Context) {
+	in, began := &v.round, time.Now()
+	if began.Sub(v.reach.listedAt) > listingAge {
+		v.reach.forget()
+	}
+	// Collect outputs, until there are enough or a slow program has kept the first ones waiting.
+	for now := began; len(in.batch) < roundEvents && now.Sub(began) < stepTime && !in.stopping(); now = time.Now() {
+		s, was := v.dequeue()
+		if s == nil {
 			break
 		}
-		s := v.ready[0]
-		v.ready[0], v.ready = nil, v.ready[1:]
-		was := s.schedule
-		s.queued, s.asleep, s.changed = false, false, false
-		v.mu.Unlock()
 		if was.dropped {
 			s.release()
 			continue
 		}
-		s.begin(ctx, was)
-		s.inRound, sources = true, append(sources, s)
+		s.inRound = true
+		v.turns = append(v.turns, v.takeTurn(stop, s, was, now))
 	}
-	v.all.node.CommitBatch(ctx, v.batch)
-	for _, s := range sources {
-		s.inRound = false
-		v.settle(ctx, s)
+	// Commit them. A step counts only if all its outputs are.
+	v.all.node.CommitBatch(ctx, in.batch)
+	now := time.Now()
+	for i := range v.turns {
+		v.settle(stop, &v.turns[i], now)
 	}
-	clear(v.batch)
-	if v.batch = v.batch[:0]; cap(v.batch) > 4*roundEvents {
-		v.batch = nil
+	// Let go of all that the round has used.
+	for _, h := range v.holds {
+		h.Release()
 	}
+	v.holds, v.turns, v.step = nil, emptied(v.turns), step{}
+	v.round = round{batch: emptied(in.batch)}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.ready) > 0 {
@@ -165,64 +113,171 @@ func (v *view) round(ctx context.Context) {
 	}
 }
 
-// settle makes a step count if all its outputs are committed, and schedules the next. Otherwise
-// the step is repeated, and the outputs' owners drop what they have.
-func (v *view) settle(ctx context.Context, s *source) {
-	st, fresh := &s.step, uint64(0)
-	for i := range v.batch[st.first:st.end] {
-		switch out := &v.batch[st.first+i]; {
-		case statusOf(out.Err) == http.StatusConflict: // a repeat with other bytes, as of a patch
-		case statusOf(out.Err) == http.StatusGone:
-			s.count(reasonEnded, out.Err)
-		case out.Err != nil:
-			st.err = out.Err
-		case out.Fresh && out.Entry.Body != nil:
-			fresh++
-			fallthrough
-		default:
-			if _, read := s.pinned[out.Log]; read && out.ID != "" {
-				s.pinned[out.Log] = out.ID
-			}
+// emptied returns a list for reuse, unless it has grown too large to keep.
+func emptied[T any](list []T) []T {
+	if cap(list) > 4*roundEvents {
+		return nil
+	}
+	clear(list)
+	return list[:0]
+}
+
+// takeTurn appends a source's outputs to the batch, and its record if that is due.
+func (v *view) takeTurn(ctx context.Context, s *source, was schedule, now time.Time) turn {
+	in, r := &v.round, &s.reader
+	t := turn{source: s, first: len(in.batch)}
+	r.grow(was.announced)
+	if was.changed || !r.placed {
+		t.err = v.inspect(ctx, s)
+	}
+	if t.err == nil && r.placed {
+		t.result, t.err = v.takeStep(ctx, s, now)
+	}
+	if t.err != nil {
+		in.batch = in.batch[:t.first]
+		if t.err != errOpening {
+			v.reach.forget()
 		}
 	}
-	if st.records && v.batch[st.end].Err == nil {
-		s.recorded = s.cursor.Seq() + 1
+	t.end = len(in.batch)
+	if due := r.recordDue(now); !due.IsZero() && !due.After(now) {
+		t.records, r.recordedAt = true, now
+		in.batch = append(in.batch, s.record())
 	}
-	if st.err == nil {
-		s.progress = st.progress
-	} else if st.err != errOpening && ctx.Err() == nil {
-		s.count(reasonCommit, st.err)
+	return t
+}
+
+// inspect tells a reader what has happened to its log, and gives it a place if it needs one.
+func (v *view) inspect(ctx context.Context, s *source) error {
+	node := v.all.node
+	log, err := node.Inspect(ctx, s.log)
+	if err != nil || log.Ring == nil {
+		return cmp.Or(err, errOpening)
 	}
-	if v.Delay > 0 { // or an ended topic could be forgotten before its events are due
-		s.keep(s.log, st.err != nil || !st.due.IsZero())
+	s.reader.observe(log)
+	if !s.reader.needsPlace() {
+		return nil
 	}
-	wake, failed := st.due, st.err != nil
-	if at := s.recordAt(); s.isUnrecorded() && (wake.IsZero() || at.Before(wake)) {
-		wake = at
+	if s.cursors == nil {
+		s.cursors = node.Hold(agree.CursorLog + s.log)
+	}
+	cursors, err := node.Inspect(ctx, agree.CursorLog+s.log)
+	if err != nil || cursors.Ring == nil {
+		return cmp.Or(err, errOpening)
+	}
+	newest, _ := cursors.Ring.Newest(v.name)
+	s.reader.place(newest.Body)
+	return nil
+}
+
+// takeStep advances a step to its end, and fetches what it needs on the way.
+func (v *view) takeStep(ctx context.Context, s *source, now time.Time) (result, error) {
+	if s.invalid != nil {
+		return result{}, s.invalid
+	}
+	st := &v.step
+	st.begin(&s.reader, &v.round, now)
+	v.stepEnds = now.Add(stepTime)
+	for need := st.advance(); need != nil; need = st.advance() {
+		if err := v.fetch(ctx, need); err != nil {
+			return result{}, err
+		}
+	}
+	for _, f := range st.faults {
+		v.count(s, f.reason, f.err)
+	}
+	if st.erases {
+		return st.result(), v.all.node.Erase(ctx, s.reader.outputLog)
+	}
+	return st.result(), nil
+}
+
+// settle accepts a step if all its outputs are committed, and schedules the next. Otherwise the step is
+// repeated, and the outputs' owners drop what they have.
+func (v *view) settle(ctx context.Context, t *turn, now time.Time) {
+	s, r := t.source, &t.reader
+	s.inRound = false
+	fresh := v.checkOutputs(t, now)
+	if t.records && v.round.batch[t.end].Err == nil {
+		r.recorded = r.cursor.Seq() + 1
+	}
+	switch {
+	case t.err == nil && r.placed:
+		r.accept(t.result)
+		v.holdWhileWaiting(s, v.Delay > 0 && !t.result.due.IsZero())
+	case t.err != nil && t.err != errOpening && ctx.Err() == nil:
+		v.count(s, reasonCommit, t.err)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.counts.Events += fresh
-	if failed {
-		wake, s.changed = time.Now().Add(min(retryAfter, time.Since(s.due).Abs()+time.Millisecond)), true
-	} else if s.due = st.due; s.queued && s.due.IsZero() {
-		s.due = time.Now()
+	if t.err != nil {
+		v.retry(s)
+	} else {
+		v.counts.Empty += t.empty
+		v.reschedule(s, t.result.due, r.recordDue(now))
 	}
-	s.asleep, s.step = !st.due.IsZero(), step{}
+}
+
+// checkOutputs notes the outcomes of a turn's outputs, and returns how many events are new.
+func (v *view) checkOutputs(t *turn, now time.Time) (fresh uint64) {
+	for i := t.first; i < t.end; i++ {
+		switch out := &v.round.batch[i]; {
+		case out.Err == nil:
+			if out.Fresh && out.Entry.Body != nil {
+				fresh++
+			}
+			if !v.copies() || t.next.repair.isDue() { // a later step reads the output
+				v.committed.note(out.Log, out.ID, now)
+			}
+		case statusOf(out.Err) == http.StatusConflict: // a repeat with other bytes, as of a patch
+		case statusOf(out.Err) == http.StatusGone:
+			if !ringbuf.IsControl(out.Entry.Body) {
+				v.count(t.source, reasonEnded, out.Err)
+			}
+		default:
+			t.err = out.Err
+			v.reach.forget()
+		}
+	}
+	return fresh
+}
+
+func (v *view) holdWhileWaiting(s *source, waits bool) {
 	switch {
-	case wake.IsZero() || wake.Equal(s.wakeAt):
-	case s.timer == nil:
-		s.timer = time.AfterFunc(time.Until(wake), func() {
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			s.wakeAt = time.Time{}
-			v.enqueue(s)
-		})
-		s.wakeAt = wake
-	default:
-		s.timer.Reset(time.Until(wake))
-		s.wakeAt = wake
+	case waits && s.waiting == nil:
+		s.waiting = v.all.node.Hold(s.log)
+	case !waits:
+		s.waiting.Release()
+		s.waiting = nil
 	}
+}
+
+// close records the cursors of all sources, and drops them.
+func (v *view) close(ctx context.Context) {
+	v.mu.Lock()
+	sources, ready := v.sources, v.ready
+	v.sources, v.ready = map[string]*source{}, nil
+	v.mu.Unlock()
+	var records []ringbuf.Submission
+	for _, s := range sources {
+		if s.reader.isUnrecorded() {
+			records = append(records, s.record())
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	v.all.node.CommitBatch(ctx, records)
+	for _, s := range sources {
+		s.release()
+	}
+	for _, s := range ready { // some are dropped, and no longer among the sources
+		s.release()
+	}
+}
+
+func (s *source) record() ringbuf.Submission {
+	return ringbuf.Submission{Log: agree.CursorLog + s.log, Entry: ringbuf.Entry{Body: s.reader.record()}}
 }
 
 func statusOf(err error) int {

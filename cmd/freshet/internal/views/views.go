@@ -11,15 +11,22 @@
 // that it has. So a successor can repeat all since the last recorded cursor, two owners need no
 // fencing, and the outputs of both sides of a partition merge. The keys expire with their events.
 //
-// Each view has one goroutine, which commits for all its ready sources at once. An idle source has
-// neither a goroutine nor a running timer.
+// The core is a state machine without I/O. A reader (reader.go, start.go, record.go) has the place in one
+// source, and a step (step*.go) turns the events that are due into outputs; step.advance tells that story.
+// What a step must know of other topics, it returns as a need. A view (view*.go, source.go) has the
+// goroutine, the clock and the cluster: it meets needs, commits the steps of all its ready sources at once,
+// and accepts those that succeeded. Views do not wait for each other, and an idle source has neither a
+// goroutine nor a running timer.
+//
+// A view holds a source's cursor log while it reads the source, the source while delayed events wait in
+// it, and any other log for one round.
 package views
 
 import (
 	"context"
 	"fmt"
 	"log/slog"
-	"regexp"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,6 +34,7 @@ import (
 
 	"freshet/cluster"
 	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/internal/topicindex"
 	"freshet/cmd/freshet/internal/transform"
 	"freshet/origin/sse"
 	"freshet/relay/topic"
@@ -39,49 +47,69 @@ type Views struct {
 	// Static after Join.
 	*topic.Set
 	node     *cluster.Node
+	index    topicindex.Index
 	log      *slog.Logger
 	maxEvent int // bytes of an output's data
 
-	current  atomic.Pointer[[]*view]
+	current  atomic.Pointer[viewSet]
 	reloaded chan struct{} // capacity 1
+}
 
-	mu   sync.Mutex
-	pins map[string]int // guarded by mu: by log, how many sources need it at this relay
+// A viewSet is the views of one configuration.
+type viewSet struct {
+	views  []*view
+	layout layout
 }
 
 // Open returns the views of c. None runs before Join and Run.
 func Open(c *config.Config, log *slog.Logger) (*Views, error) {
-	all := &Views{log: log, maxEvent: int(c.Limits.EventBytes), reloaded: make(chan struct{}, 1), pins: map[string]int{}}
-	list, err := all.compile(c.Views)
-	all.current.Store(&list)
+	all := &Views{log: log, maxEvent: int(c.Limits.EventBytes), reloaded: make(chan struct{}, 1)}
+	all.current.Store(&viewSet{})
+	set, err := all.compile(c.Views)
+	all.current.Store(set)
 	return all, err
 }
 
-var (
-	mergeWord  = regexp.MustCompile(`\bmerge\b`)
-	keyWord    = regexp.MustCompile(`(^|[^$])\bkey\b`)
-	topicAsKey = regexp.MustCompile(`\bkey"?\s*:\s*\$topic\s*[,}]`)
-)
-
-func (all *Views) compile(configs []config.View) (list []*view, err error) {
+// compile returns the views of a configuration. Those that have not changed are the current ones.
+func (all *Views) compile(configs []config.View) (*viewSet, error) {
+	set := &viewSet{}
 	for i, c := range configs {
-		v := &view{View: c, all: all, name: c.Name(), began: time.Now(), sources: map[string]*source{}, wakeup: make(chan struct{}, 1)}
-		if c.Transform != "" {
-			v.merges = mergeWord.MatchString(c.Transform)
-			v.keyPerSource = c.Topic != "" && topicAsKey.MatchString(c.Transform) && !keyWord.MatchString(topicAsKey.ReplaceAllString(c.Transform, ""))
-			if v.runner.Program, err = transform.Compile(c.Transform, "$event", "$topic", "$key", "$remove"); err != nil {
-				return nil, fmt.Errorf("views[%d].transform: %w", i, err)
-			}
+		v, err := all.viewOf(c)
+		if err != nil {
+			return &viewSet{}, fmt.Errorf("views[%d].transform: %w", i, err)
 		}
-		list = append(list, v)
+		set.views = append(set.views, v)
+		set.layout = append(set.layout, v.rules)
 	}
-	return list, nil
+	return set, nil
+}
+
+func (all *Views) viewOf(c config.View) (_ *view, err error) {
+	r := &rules{View: c, name: c.Name(), maxEvent: all.maxEvent, began: time.Now()}
+	for _, old := range all.list() {
+		if old.View == c {
+			return old, nil
+		}
+		if old.name == r.name {
+			r.began = old.began
+		}
+	}
+	if c.Transform != "" {
+		if r.program, err = transform.Compile(c.Transform, "$event", "$topic", "$key", "$remove"); err != nil {
+			return nil, err
+		}
+	}
+	return &view{rules: r, all: all, sources: map[string]*source{}, wakeup: make(chan struct{}, 1)}, nil
 }
 
 // Join connects the views with the cluster and the relay's topics. Call it once, before any of them
-// runs, and after n.OwnershipChanged is set.
+// runs, and after n.OwnershipChanged and n.Answers are set.
 func (all *Views) Join(n *cluster.Node, topics *topic.Set) {
 	all.node, all.Set, n.Rings, n.DelayOf = n, topics, all, all.delayOf
+	all.index = topicindex.Index{Node: n, Topics: topics}
+	answers := cluster.Answers{topicindex.Question: all.index.Answer}
+	maps.Copy(answers, n.Answers)
+	n.Answers = answers
 	others := n.OwnershipChanged
 	n.OwnershipChanged = func(log string, owner bool, epoch uint64) {
 		others(log, owner, epoch)
@@ -91,7 +119,7 @@ func (all *Views) Join(n *cluster.Node, topics *topic.Set) {
 			}
 		}
 	}
-	all.use(all.list())
+	all.use(all.current.Load())
 }
 
 // Reload prepares the views of another configuration, and returns a function that puts them in use.
@@ -99,22 +127,15 @@ func (all *Views) Reload(c *config.Config) (use func(), err error) {
 	if slices.EqualFunc(all.list(), c.Views, func(v *view, c config.View) bool { return v.View == c }) {
 		return func() {}, nil
 	}
-	list, err := all.compile(c.Views)
+	set, err := all.compile(c.Views)
 	return func() {
-		for _, v := range list {
-			for _, old := range all.list() {
-				if old.name == v.name {
-					v.began = old.began
-				}
-			}
-		}
-		all.use(list)
+		all.use(set)
 		all.node.RepeatOwnership()
 		signal(all.reloaded)
 	}, err
 }
 
-func (all *Views) list() []*view { return *all.current.Load() }
+func (all *Views) list() []*view { return all.current.Load().views }
 
 // delayOf returns the longest delay with which a log is read.
 func (all *Views) delayOf(log string) (delay time.Duration) {
@@ -126,13 +147,13 @@ func (all *Views) delayOf(log string) (delay time.Duration) {
 	return delay
 }
 
-func (all *Views) use(list []*view) {
+func (all *Views) use(set *viewSet) {
 	var derived []topic.Derivation
-	for _, v := range list {
+	for _, v := range set.views {
 		derived = append(derived, topic.Derivation{Outputs: v.Outputs(), Match: v.Match, Prefix: v.Prefix})
 	}
 	all.SetDerivations(derived)
-	all.current.Store(&list)
+	all.current.Store(set)
 }
 
 // Run runs the views until ctx ends.
@@ -141,22 +162,49 @@ func (all *Views) Run(ctx context.Context) {
 	case <-all.node.Joined():
 	case <-ctx.Done():
 	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	runs := map[string]*run{} // by name: the newest
 	for ctx.Err() == nil {
-		stop := make(chan struct{})
-		var running sync.WaitGroup
-		current := all.current.Load()
-		for _, v := range *current {
-			running.Go(func() { v.run(ctx, stop) })
-		}
-		for ctx.Err() == nil && current == all.current.Load() {
+		views := all.list()
+		for name, r := range runs {
+			if !slices.Contains(views, r.view) {
+				r.stop()
+			}
 			select {
-			case <-all.reloaded:
-			case <-ctx.Done():
+			case <-r.done:
+				delete(runs, name)
+			default:
 			}
 		}
-		close(stop)
-		running.Wait()
+		for _, v := range views {
+			former := runs[v.name]
+			if former != nil && former.view == v {
+				continue
+			}
+			stopped, stop := context.WithCancel(ctx)
+			r := &run{v, stop, make(chan struct{})}
+			runs[v.name] = r
+			running.Go(func() {
+				defer close(r.done)
+				if former != nil { // it records the cursors
+					<-former.done
+				}
+				v.run(ctx, stopped)
+			})
+		}
+		select {
+		case <-all.reloaded:
+		case <-ctx.Done():
+		}
 	}
+}
+
+// A run is the goroutine of a view.
+type run struct {
+	view *view
+	stop func()
+	done chan struct{}
 }
 
 // LogGrew implements cluster.Rings.
@@ -193,19 +241,6 @@ func (all *Views) LogEnded(log string, erased bool) {
 func (all *Views) notify(log string, head uint64) {
 	for _, v := range all.list() {
 		v.notify(log, head)
-	}
-}
-
-// pin adds to the number of sources that need a log at this relay.
-func (all *Views) pin(log string, change int) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	switch all.pins[log] += change; all.pins[log] {
-	case 0:
-		delete(all.pins, log)
-		all.node.Unpin(log)
-	case change:
-		all.node.Pin(log)
 	}
 }
 

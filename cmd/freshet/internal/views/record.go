@@ -1,0 +1,79 @@
+package views
+
+import (
+	"net/url"
+	"strconv"
+	"time"
+
+	"freshet/ringbuf"
+)
+
+const (
+	recordEvery = 5 * time.Second
+	// A busy source is recorded sooner, so that a successor finds the cursor in the log.
+	recordBusyEvery = 20 * time.Millisecond
+)
+
+// A record is what a successor needs to continue a source. It is an event of the source's cursor log:
+//
+//	event: backlog=1766730000000&key-lost=1&strays=1
+//	key: VIEW
+//	data: POSITION
+//
+// The first line and each of its fields are optional, and a relay ignores those that it does not know.
+type record struct {
+	at     ringbuf.Position
+	losses losses
+}
+
+func (rec record) body(view string) []byte {
+	fields := url.Values{}
+	if until := rec.losses.backlogUntil; !until.IsZero() {
+		fields.Set("backlog", strconv.FormatInt(until.UnixMilli(), 10))
+	}
+	if rec.losses.keyLost {
+		fields.Set("key-lost", "1")
+	}
+	if rec.losses.strays {
+		fields.Set("strays", "1")
+	}
+	h := ringbuf.Header{Type: []byte(fields.Encode()), Key: []byte(view)}
+	return append(h.Append(nil), "data: "+rec.at.String()+"\n"...)
+}
+
+func parseRecord(body []byte) (rec record, ok bool) {
+	at, err := ringbuf.ParsePosition(string(ringbuf.DataOf(body)))
+	if err != nil {
+		return rec, false
+	}
+	fields, _ := url.ParseQuery(string(ringbuf.HeaderOf(body).Type)) // it keeps the valid ones
+	rec = record{at, losses{keyLost: fields.Has("key-lost"), strays: fields.Has("strays")}}
+	if ms, err := strconv.ParseInt(fields.Get("backlog"), 10, 64); err == nil {
+		rec.losses.backlogUntil = time.UnixMilli(ms)
+	}
+	return rec, true
+}
+
+// isUnrecorded reports whether the cursor has moved, and a successor could continue from it.
+func (r *reader) isUnrecorded() bool {
+	midway := r.trial != nil || len(r.queue) > 0 || r.repair.isDue()
+	return r.placed && !midway && r.recorded != r.cursor.Seq()+1
+}
+
+// recordDue returns when the cursor is to be recorded; zero = it need not be.
+func (r *reader) recordDue(now time.Time) time.Time {
+	switch {
+	case !r.isUnrecorded():
+		return time.Time{}
+	case r.recordedAt.IsZero():
+		return now
+	case r.cursor.Seq() > r.recorded+max(64, uint64(r.log.Ring.Len()/8)):
+		return r.recordedAt.Add(recordBusyEvery)
+	}
+	return r.recordedAt.Add(recordEvery)
+}
+
+// record returns the event that records the reader's progress.
+func (r *reader) record() []byte {
+	return record{r.log.Ring.Before(r.cursor), r.losses}.body(r.name)
+}

@@ -1,0 +1,168 @@
+package views
+
+import (
+	"errors"
+
+	"freshet/origin"
+	"freshet/origin/mergepatch"
+	"freshet/origin/sse"
+	"freshet/ringbuf"
+)
+
+// The base of a patch is its key's value in the output, and mergepatch.Bases judges it as for a feed.
+// Only the committed output says which values a gap has outdated: a repeated step cannot know which of
+// its gaps the output's owner drops. So a patch never follows a gap of its topic within one step.
+
+// A target is an output topic during a step.
+type target struct {
+	// Bases has the keys in loaded, as they are after the step's outputs so far.
+	mergepatch.Bases
+	loaded map[string]bool
+
+	gapped bool // the step has a gap for the topic
+	begun  bool // the step has an item for the topic
+	// doubts has the keys that the current input has begun with a patch, though earlier ones may be lost.
+	doubts []string
+}
+
+func (s *step) target(topic string) *target {
+	t := s.targets[topic]
+	if t == nil {
+		t = &target{loaded: map[string]bool{}}
+		put(&s.targets, topic, t)
+	}
+	return t
+}
+
+func (t *target) set(key string, data []byte, remove bool) {
+	if remove {
+		data = nil
+	}
+	t.loaded[key] = true
+	t.Set(key, mergepatch.Base{Data: data})
+}
+
+// isPatch reports whether an item needs a base. Any patch but an object replaces the value.
+func isPatch(item *origin.Output) bool {
+	return item.Merge && (item.Object || mergepatch.IsObject(item.Event.Data))
+}
+
+func isBareRemoval(e *sse.Event) bool { return e.Remove && e.Data == nil }
+
+// needBases returns the need for the outputs that the current items depend on, or nil.
+func (s *step) needBases() *need {
+	var topics []string
+	for i := range s.current.items {
+		item := &s.current.items[i]
+		reads := isPatch(item) || isBareRemoval(&item.Event) || s.mayName() && s.inBacklog()
+		if reads && item.Kind == origin.OutputItem && s.round.rings[item.Event.Topic] == nil {
+			topics = append(topics, item.Event.Topic)
+		}
+	}
+	return s.round.needRings(topics...)
+}
+
+func (s *step) hasPatchBehindGap() bool {
+	for i := range s.current.items {
+		item := &s.current.items[i]
+		if t := s.targets[item.Event.Topic]; t != nil && t.gapped && isPatch(item) {
+			return true
+		}
+	}
+	return false
+}
+
+var errWithheld = errors.New("a patch was withheld: its key's value precedes a gap or was lost, and needs a whole value")
+
+// resolve gives a patch its whole value, and a bare removal its last. It reports whether the item
+// is to be committed.
+func (s *step) resolve(item *origin.Output) bool {
+	e := &item.Event
+	t := s.target(e.Topic)
+	switch {
+	case isBareRemoval(e):
+		e.Data = s.valueOf(e.Topic, e.Key)
+	case isPatch(item):
+		base, verdict := s.baseOf(e.Topic, e.Key)
+		switch {
+		case verdict == mergepatch.Reliable:
+		case s.isRestating(): // the source sends its whole state, so what the output had is void
+			base = nil
+		case verdict == mergepatch.Doubtful:
+			// Withheld, the key would be missing, and nothing would say so once the other keys recover.
+			t.doubts = append(t.doubts, e.Key)
+		default:
+			s.report(reasonWithheld, errWithheld)
+			return false
+		}
+		e.Data = mergepatch.Apply(base, e.Data)
+	}
+	t.set(e.Key, e.Data, e.Remove)
+	if e.Key == s.topic {
+		s.losses.keyLost = false
+	}
+	return true
+}
+
+// valueOf returns a key's value in an output whose ring the round has, or nil.
+func (s *step) valueOf(topic, key string) []byte {
+	if t := s.target(topic); t.loaded[key] {
+		base, _ := t.Get(key)
+		return base.Data
+	}
+	e, found := s.round.rings[topic].Newest(key)
+	if _, removed := ringbuf.KeyOf(e.Body); !found || removed {
+		return nil
+	}
+	return dataOf(e.Body)
+}
+
+// baseOf returns a key's value in an output whose ring the round has, and how far it can be trusted.
+func (s *step) baseOf(topic, key string) ([]byte, mergepatch.Verdict) {
+	t, ring := s.target(topic), s.round.rings[topic]
+	t.LostKeys, t.Gapped = false, false // a key that is loaded and has no value was removed in this step
+	if !t.loaded[key] {
+		e, found := ring.Newest(key)
+		if _, removed := ringbuf.KeyOf(e.Body); found && !removed {
+			t.loaded[key] = true
+			t.Set(key, mergepatch.Base{Data: dataOf(e.Body), Outdated: ring.Outdated(nil) && isOutdated(ring, key)})
+		} else {
+			t.LostKeys = !found && ring.Partial()
+			t.Gapped = s.mayHaveMissed(ring, key) && (!found || hasGapAfter(ring, e.At))
+		}
+	}
+	base, _ := t.Get(key)
+	return base.Data, t.Judge(key)
+}
+
+// hasGapAfter reports whether a gap may follow an event.
+func hasGapAfter(ring *ringbuf.Ring, at ringbuf.Position) bool {
+	for c := ringbuf.CursorAfter(at.Seq); ; {
+		e, lost, ok := ring.Step(&c)
+		if !ok || ringbuf.IsControl(e.Body) {
+			return ok || lost > 0
+		}
+	}
+}
+
+// markDoubts appends a gap for the keys that the current input has begun in doubt.
+func (s *step) markDoubts(topic string, item uint64) {
+	t := s.targets[topic]
+	if t == nil || len(t.doubts) == 0 {
+		return
+	}
+	var key *string
+	if len(t.doubts) == 1 {
+		key = &t.doubts[0]
+	}
+	s.emitGap(topic, item, key)
+	t.doubts = nil
+}
+
+// put sets an element of a map that may be nil.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[key] = value
+}

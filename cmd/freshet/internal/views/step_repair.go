@@ -1,0 +1,245 @@
+package views
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"freshet/origin/sse"
+	"freshet/ringbuf"
+)
+
+// A snapshot repairs a partial source by restating all its values, which pass through the view like
+// any events. Once they are committed, two more steps repair the outputs:
+//
+//	prune   removes the stale values that only this source writes, and that its state no longer yields
+//	audit   marks a partial output complete, if it has all keys of all its sources, none from before its loss
+//
+// Both compare logs as they are. So they can be repeated, and the relays of a list's sources need not
+// agree on anything: the audit of the last source to be repaired succeeds.
+
+// restateTime bounds a restatement whose mark a view has removed. Its events are committed together.
+const restateTime = time.Second
+
+// repair is how far a source's repair has reached its outputs.
+type repair struct {
+	stage repairStage
+	// commit is the time of the event that began the stage. Outputs may lack what is younger.
+	commit time.Time
+	// restatesUntil is the commit time before which events belong to a restatement; zero = there is none.
+	restatesUntil time.Time
+}
+
+type repairStage uint8
+
+const (
+	repairDone repairStage = iota
+	repairPrunes
+	repairAudits
+	repairWaits // an output has stale values left, which the source may still remove
+)
+
+func (r *repair) isDue() bool { return r.stage == repairPrunes || r.stage == repairAudits }
+
+func (s *step) isRestating() bool { return s.current.Commit.Before(s.repair.restatesUntil) }
+
+// noteRepair is called after an input other than a gap is written.
+func (s *step) noteRepair(h *ringbuf.Header) {
+	r, commit := &s.repair, s.current.Commit
+	if h.Op == ringbuf.OpControl && string(h.Type) == sse.TypeState {
+		r.restatesUntil = commit.Add(restateTime)
+	}
+	replacesOutput := h.Mark == ringbuf.Replaces && s.copies() // the mark itself passes
+	switch {
+	case h.Mark != ringbuf.Unmarked && !replacesOutput, s.isRestating():
+		r.stage, r.commit = repairPrunes, commit
+	case r.stage == repairWaits && h.Op == ringbuf.OpRemove:
+		r.stage = repairAudits
+	}
+	if h.Mark == ringbuf.Completes {
+		r.restatesUntil = time.Time{}
+	}
+}
+
+// continueRepair takes the step for the repair's stage.
+func (s *step) continueRepair() *need {
+	if need := s.round.needRings(s.output); need != nil {
+		return need
+	}
+	if !s.mayName() && !isMarked(s.round.rings[s.output]) {
+		s.repair.stage = repairDone
+		return nil
+	}
+	if s.yield == nil {
+		s.yield = &yield{}
+		if s.ending == notEnded {
+			s.yield = s.yieldOf(s.rules, s.topic, s.log.Ring)
+		}
+	}
+	topics := slices.AppendSeq([]string{s.output}, maps.Keys(s.yield.keys))
+	slices.Sort(topics)
+	topics = slices.Compact(topics)
+	switch need := s.round.needRings(topics...); {
+	case s.round.stopping(): // a successor repeats the repair
+	case s.yield.unsure:
+		s.repair.stage = repairDone
+	case need != nil:
+		return need
+	case s.repair.stage == repairPrunes:
+		for _, topic := range topics {
+			s.prune(topic)
+		}
+		s.repair.stage = repairAudits
+	default:
+		return s.auditAll(topics)
+	}
+	return nil
+}
+
+// A yield is what the outputs of a source should have, judged by its log.
+type yield struct {
+	// keys has the keys that the log writes, by topic. Those that are true must be in the output by now.
+	// The others are removed, or on their way.
+	keys map[string]map[string]bool
+	// unsure says that keys may lack some: the source is partial, or the program fails on its state.
+	unsure bool
+}
+
+// yieldOf runs a view's program over a source's state, and its retained events without a key.
+func (s *step) yieldOf(view *rules, source string, ring *ringbuf.Ring) *yield {
+	y := &yield{keys: map[string]map[string]bool{}, unsure: ring.Partial()}
+	head := ring.Latest()
+	events := changes(ring, ringbuf.Cursor{}, head)
+	if view.program != nil {
+		events = inOrder(events, slices.DeleteFunc(retained(ring, head), func(e ringbuf.Event) bool {
+			return ringbuf.HeaderOf(e.Body).Op != ringbuf.OpUnkeyed
+		}))
+	}
+	note := func(topic, key string, present bool) {
+		keys := y.keys[topic]
+		put(&keys, key, present)
+		y.keys[topic] = keys
+	}
+	for _, e := range events {
+		if y.unsure || s.round.stopping() {
+			y.unsure = true
+			break
+		}
+		h := ringbuf.HeaderOf(e.Body)
+		passed := !e.Commit.After(s.repair.commit) && !view.dueOf(e.Commit, s.now).After(s.now)
+		if view.program == nil {
+			note(view.outputOf(source), string(h.Key), passed && h.Op == ringbuf.OpSet)
+			continue
+		}
+		items, err := view.run(s.round.runner, nil, source, e.Body)
+		y.unsure = err != nil && h.Op == ringbuf.OpSet
+		for i := range items {
+			// The program may turn a removal into a value, but a restatement does not repeat that.
+			out := &items[i].Event
+			if out.Key != "" && (h.Op != ringbuf.OpRemove || out.Remove || !passed) {
+				note(out.Topic, out.Key, passed && !out.Remove)
+			}
+		}
+	}
+	return y
+}
+
+// prune removes the values of an output that are stale, if this source alone can have written them.
+func (s *step) prune(topic string) {
+	ring := s.round.rings[topic]
+	var own []ringbuf.Event
+	switch {
+	case !isMarked(ring):
+	case s.writesAlone(topic):
+		own = values(ring)
+	case s.isList() && s.program != nil && s.isKeyedBySource():
+		if e, found := ring.Newest(s.topic); found {
+			own = append(own, e)
+		}
+	}
+	lostUpTo, _ := ring.LostUpTo()
+	series := s.publishKey("repair " + s.log.Ring.Before(s.cursor).String())
+	for _, e := range own {
+		h := ringbuf.HeaderOf(e.Body)
+		_, yielded := s.yield.keys[topic][string(h.Key)]
+		if h.Op == ringbuf.OpSet && !yielded && (e.At.Seq <= lostUpTo || isOutdated(ring, string(h.Key))) {
+			s.emitAs(series, e.At.Seq, sse.LogName(topic), ringbuf.Removal(e.Body))
+		}
+	}
+}
+
+func (s *step) auditAll(topics []string) *need {
+	next := repairDone
+	for _, topic := range topics {
+		ring := s.round.rings[topic]
+		lostUpTo, partial := ring.LostUpTo()
+		if !partial || s.round.audited[topic] {
+			continue
+		}
+		lost := ringbuf.CursorAfter(lostUpTo)
+		if _, stale, _ := ring.Changes(new(ringbuf.Cursor), ringbuf.StateQuery{Since: lost, UpTo: lost}); stale {
+			next = repairWaits
+			continue
+		}
+		complete, need := s.hasAllKeys(topic)
+		if need != nil {
+			return need
+		}
+		put(&s.round.audited, topic, true)
+		if complete {
+			s.emitAs(s.publishKey("complete"), lostUpTo+1, sse.LogName(topic), completeBody(topic))
+		}
+	}
+	if !s.round.stopping() {
+		s.repair.stage = next
+	}
+	return nil
+}
+
+// hasAllKeys reports whether an output has the keys of all its sources, and none of those is partial.
+func (s *step) hasAllKeys(topic string) (bool, *need) {
+	if s.writesAlone(topic) && s.ending == notEnded {
+		return hasKeys(s.round.rings[topic], s.yield.keys[topic]), nil
+	}
+	writers := s.round.layout.writersOf(topic)
+	if s.mayName() && s.round.reach.strays {
+		writers = append(writers, writer{s.rules, s.Match})
+	}
+	for _, w := range writers { // first all needs, since the step starts over after each
+		sources, listed := s.round.listings[w.sources]
+		if !listed {
+			return false, &need{sources: w.sources}
+		}
+		if need := s.round.needRings(sources...); need != nil {
+			return false, need
+		}
+	}
+	for _, w := range writers {
+		for _, source := range s.round.listings[w.sources] {
+			y, known := s.round.yields[writer{w.rules, source}]
+			if !known {
+				y = s.yieldOf(w.rules, source, s.round.rings[source])
+				put(&s.round.yields, writer{w.rules, source}, y)
+			}
+			if y.unsure || !hasKeys(s.round.rings[topic], y.keys[topic]) {
+				return false, nil
+			}
+		}
+	}
+	return true, nil
+}
+
+func hasKeys(ring *ringbuf.Ring, keys map[string]bool) bool {
+	for key, present := range keys {
+		if _, found := ring.Newest(key); present && !found {
+			return false
+		}
+	}
+	return true
+}
+
+// completeBody returns the event that makes a partial output complete: a gap that concerns no key, with
+// the mark. Restating values instead could overwrite what another source has written meanwhile.
+func completeBody(topic string) []byte {
+	return ringbuf.MarkComplete(gapBody(topic, new("")), 0)
+}
