@@ -83,6 +83,7 @@ var omissions = []struct{ part, scenario, step string }{
 	{"renew-4403", "login/revoked-while-away", "show updates with a new token"},
 	{"at-once", "login/revoked", "show updates with a new token"},
 	{"denied", "login/denied", "be refused"},
+	{"refresh", "login/refresh", "show the keys of its new plan"},
 
 	{"escape", "keys/escapes", "show keys with special characters"},
 	{"drop", "keys/change", "show no key that it has dropped"},

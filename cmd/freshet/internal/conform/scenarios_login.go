@@ -21,6 +21,8 @@ var loginScenarios = []scenario{
 	{name: "login/missing", play: playMissingLogin},
 	{name: "login/token-fails", play: playTokenFails},
 	{name: "login/token-hangs", play: playTokenHangs},
+	{name: "login/refresh", play: playRefresh},
+	{name: "login/plan-changed-while-away", play: playPlanChangedWhileAway},
 }
 
 // An issuer is the application's token endpoint. A token's id is the number of its request, from 1.
