@@ -36,6 +36,11 @@ func TestGoldenRecordsWithSideFiles(t *testing.T) {
 	checkSideFiles(t, "testdata/48b57de/history", 9)
 }
 
+// The same for release 0.3.0, with views, a snapshot and an expired key.
+func TestGoldenRecordsWithViews(t *testing.T) {
+	checkSideFiles(t, "testdata/716fa84/history", 14)
+}
+
 // A relay of 0.3.0 wrote this history during a partition and the merge of its five topics.
 func TestGoldenRecordsAfterAMerge(t *testing.T) {
 	merged := map[agree.Topic]bool{}

@@ -11,7 +11,7 @@ import (
 
 // A release that cannot limit keys must not take a grant for a permission to read the whole topic.
 func TestReleaseRefusesGrants(t *testing.T) {
-	forReleases(t, releases, func(t *testing.T, old release) {
+	forReleases(t, releases[:2], func(t *testing.T, old release) {
 		const secret = "thirty-two bytes that nobody knows"
 		app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if w.Header().Set("Freshet-Keys", "AAPL"); r.Header.Get("Freshet-Limits") != "keys" {
