@@ -63,6 +63,9 @@ func (s *Source) Follow(ctx context.Context, topic string, at Place, open bool, 
 	p := s.newPull(topic, []string{url}, from)
 	p.doubted = madeByRelay(from)
 	p.everOpen = open
+	if !at.Begun && s.demand.lastPlace(topic).newest == "" {
+		p.session.standing = standingUnproven
+	}
 	p.losses.begun, p.pause = hole || at.Begun, s.demand.lastPause(topic)
 	p.health.state.attempts.backoff.failures = p.pause.failures
 	if s.demand.count() == 1 { // nobody has waited for an event so far

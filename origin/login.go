@@ -18,9 +18,12 @@ import (
 	"time"
 )
 
-// A Login is a request that precedes each connection; for a poll, the first request and those after
-// a 401. {login.PATH} in the Source's URLs and Header, and in what a Transport sends, stands for a
-// value of its JSON response.
+// A Login is a request whose response supplies credentials. In the Source's URLs and Header, and in
+// what a Transport sends, {login.PATH} stands for a value of its JSON, and {login_header.NAME} for one
+// of its headers.
+//
+// All connections share a response that has expires_in, and all polls share any response, until it is
+// about to expire or the origin refuses it. Otherwise each connection makes the request.
 type Login struct {
 	URL    string
 	Method string      // "" = POST with a Body, GET without
@@ -28,21 +31,40 @@ type Login struct {
 	Body   string      // its default type is JSON if it begins with "{", and a form otherwise
 	// Client makes the request. Redirects are followed within the URL's origin only. nil = the Source's.
 	Client *http.Client
+	// NoReuse makes each connection log in, whatever the response. Each pull of a poll then logs in at
+	// its start and after a 401.
+	NoReuse bool
 
 	// Guarded by mu.
 	mu      sync.Mutex
 	secrets map[*session][]string // the values in use
 	retired []string              // the last ones before those, which errors may still quote
+	shared  sharedLogin
 }
 
 const (
 	maxLoginBytes = 1 << 20
 	maxRetired    = 64
+
+	maxRenewalMargin = time.Minute
+	maxLoginLifetime = 365 * 24 * time.Hour // keeps expires_in from overflowing
 )
 
-var loginPlaceholder = regexp.MustCompile(`\{login\.([^{}]*)\}`)
+var loginPlaceholder = regexp.MustCompile(`\{login(?:_header)?\.[^{}]*\}`)
 
-// A sideError is the failure of a login or of a further page. It hides their HTTP status, which must
+// A grant is the response to a login.
+type grant struct {
+	// Static after construction.
+	body      any // nil = it is not JSON
+	header    http.Header
+	renewAt   time.Time // zero = the response has no expires_in
+	expiresAt time.Time
+
+	// Guarded by Login.mu.
+	refusedFor [standings]bool // the standings of the pulls that the origin has refused with it
+}
+
+// A sideError is the failure of a login, a further page or a fetch. It hides their HTTP status, which must
 // neither end the feed nor refuse its subscribers.
 type sideError struct {
 	what string
@@ -58,14 +80,16 @@ func (e *sideError) Error() string {
 
 // RetryAfter returns how long the origin has asked to wait, or 0.
 func (e *sideError) RetryAfter() time.Duration {
-	if status, ok := errors.AsType[*StatusError](e.err); ok {
-		return status.after
+	var asked interface{ RetryAfter() time.Duration }
+	if errors.As(e.err, &asked) {
+		return asked.RetryAfter()
 	}
 	return 0
 }
 
-// request makes the request, and returns its decoded response.
-func (l *Login) request(ctx context.Context, r Request) (response any, err error) {
+// request makes the request.
+func (l *Login) request(ctx context.Context, r Request) (*grant, error) {
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, r.IdleTimeout)
 	defer cancel()
 	method, media := http.MethodPost, "application/x-www-form-urlencoded"
@@ -104,11 +128,52 @@ func (l *Login) request(ctx context.Context, r Request) (response any, err error
 	if err != nil {
 		return nil, err
 	}
-	decoder := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body, []byte("\ufeff"))))
-	if decoder.UseNumber(); len(body) > maxLoginBytes || decoder.Decode(&response) != nil {
-		return nil, fmt.Errorf("the response is not JSON of at most %d bytes", maxLoginBytes) // the decoder would quote it
+	g := &grant{header: resp.Header}
+	decoder := json.NewDecoder(bytes.NewReader(trimBody(body)))
+	decoder.UseNumber()
+	if len(body) > maxLoginBytes || decoder.Decode(&g.body) != nil {
+		g.body = nil // the feed may need only the headers
 	}
-	return response, nil
+	// RFC 6749, section 5.1. Some servers send the number as a string.
+	seconds, err := strconv.ParseFloat(valueAt(g.body, "expires_in"), 64)
+	if err == nil && seconds > 0 {
+		lifetime := time.Duration(min(seconds, maxLoginLifetime.Seconds()) * float64(time.Second))
+		g.expiresAt = began.Add(lifetime)
+		g.renewAt = g.expiresAt.Add(-min(lifetime/4, maxRenewalMargin))
+	}
+	return g, nil
+}
+
+// value returns what a placeholder stands for.
+func (g *grant) value(placeholder string) (string, error) {
+	kind, name, _ := strings.Cut(strings.Trim(placeholder, "{}"), ".")
+	if kind == "login_header" {
+		if value := g.headerValue(name); value != "" {
+			return value, nil
+		}
+		return "", fmt.Errorf("the response has no header %q", name)
+	}
+	if g.body == nil {
+		return "", fmt.Errorf("the response is not JSON of at most %d bytes", maxLoginBytes)
+	}
+	if value := valueAt(g.body, name); value != "" {
+		return value, nil
+	}
+	return "", fmt.Errorf("the response has no value at %q", name)
+}
+
+// headerValue returns a header of the response. Set-Cookie takes the form of a Cookie header: all
+// cookies, without their attributes (RFC 6265, section 5.4).
+func (g *grant) headerValue(name string) string {
+	if !strings.EqualFold(name, "Set-Cookie") {
+		return g.header.Get(name)
+	}
+	var cookies []string
+	for _, line := range g.header.Values(name) {
+		cookie, _, _ := strings.Cut(line, ";")
+		cookies = append(cookies, strings.TrimSpace(cookie))
+	}
+	return strings.Join(cookies, "; ")
 }
 
 // Redact replaces the values of recent logins in a text, also where an error has cut one short.
@@ -141,74 +206,36 @@ func (l *Login) Redact(text string) string {
 	}
 }
 
-// A session is one pull's use of a Login.
-type session struct {
-	login    *Login
-	response any // nil = it must log in
-}
-
-// authorize returns r with the login's values. It logs in unless reuse is set and an earlier
-// response is still valid.
-func (s *session) authorize(ctx context.Context, r Request, reuse bool) (_ Request, err error) {
-	if r.loggedIn = !reuse || s.response == nil; r.loggedIn {
-		s.close()
-		if s.response, err = s.login.request(ctx, r); err != nil {
-			return r, &sideError{"login", err}
-		}
-	}
-	r.logOut = func() { s.response = nil }
-	r.FillLogin = func(text string) (string, error) { return s.fill(text, escapeJSON) }
-	if r.URL, err = s.fill(r.URL, escapeURL); err != nil {
-		return r, err
-	}
-	r.Header = r.Header.Clone()
-	for _, values := range r.Header {
-		for i := range values {
-			if values[i], err = s.fill(values[i], func(value string) string { return value }); err != nil {
-				return r, err
-			}
-		}
-	}
-	return r, nil
-}
-
-// fill replaces the placeholders in a text, and marks their values as secret.
-func (s *session) fill(text string, escape func(string) string) (filled string, err error) {
-	filled = loginPlaceholder.ReplaceAllStringFunc(text, func(placeholder string) string {
-		path := placeholder[len("{login.") : len(placeholder)-1]
-		value := valueAt(s.response, path)
-		if value == "" {
-			err = cmp.Or(err, fmt.Errorf("login: the response has no value at %q", path))
-			return ""
-		}
-		l := s.login
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if l.secrets == nil {
-			l.secrets = map[*session][]string{}
-		}
-		for _, form := range []string{value, escapeURL(value), escapeJSON(value), strings.ReplaceAll(escapeJSON(value), "/", `\/`)} {
-			if len(form) >= 4 && !slices.Contains(l.secrets[s], form) {
-				l.secrets[s] = append(l.secrets[s], form)
-			}
-		}
-		return escape(value)
-	})
-	if err != nil {
-		s.response = nil
-	}
-	return filled, err
-}
-
-// close retires the session's values.
-func (s *session) close() {
-	l := s.login
-	if l == nil {
-		return
+// conceal marks a value that a session uses as secret, in each form in which an origin may echo it.
+func (l *Login) conceal(s *session, value string) {
+	forms := []string{value, escapeURL(value), escapeJSON(value), strings.ReplaceAll(escapeJSON(value), "/", `\/`)}
+	for _, part := range secretPart.FindAllStringSubmatch(value, -1) {
+		forms = append(forms, part[1])
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.retired = append(l.retired, l.secrets[s]...)
+	if l.secrets == nil {
+		l.secrets = map[*session][]string{}
+	}
+	for _, form := range forms {
+		if len(form) >= 4 && !slices.Contains(l.secrets[s], form) {
+			l.secrets[s] = append(l.secrets[s], form)
+		}
+	}
+}
+
+// secretPart finds the token in "Bearer TOKEN" and in "name=TOKEN; name=TOKEN".
+var secretPart = regexp.MustCompile(`[ =]([^ =;]{8,})=*(?:;|$)`)
+
+// retire is called when a session has stopped using its values.
+func (l *Login) retire(s *session) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, secret := range l.secrets[s] {
+		if !slices.Contains(l.retired, secret) {
+			l.retired = append(l.retired, secret)
+		}
+	}
 	l.retired = l.retired[max(len(l.retired)-maxRetired, 0):]
 	delete(l.secrets, s)
 }

@@ -186,7 +186,11 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 		}
 	}
 	t, firstIsWhole := b.table(topic), p.source.mergesAll()
-	switch verdict := t.Judge(e.Key); {
+	verdict := t.Judge(e.Key)
+	if o.Always {
+		verdict = mergepatch.Reliable
+	}
+	switch {
 	case bare:
 		e.Data = old.Data
 	case !isPatch:

@@ -16,6 +16,7 @@ type Output struct {
 	Text   string
 	Err    error
 	Merge  bool // the item's data is a JSON merge patch for its key's value
+	Always bool // the patch applies even if that value is older than a gap, or unknown
 	Object bool // the item's data is known to be a valid JSON object
 }
 
@@ -45,11 +46,15 @@ var errReconnect = errors.New("a message asked for a new connection")
 // reconnect.
 func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 	clear(p.outputs)
+	p.session.accepted = true
 	if observe := p.source.Observe; observe != nil && !m.Control() {
 		observe(*m)
 	}
 	p.interpreted = false
 	p.outputs = p.interpret(ctx, p.outputs[:0], m)
+	if p.fetches.failure != nil {
+		return p.applyFailedFetch(ctx, p.outputs)
+	}
 	outputs, fits := p.outputs, false
 	if p.interpreted {
 		var err error
@@ -124,6 +129,9 @@ func (p *pull) vet(o *Output) OutputKind {
 func (p *pull) applyOne(ctx context.Context, o *Output) error {
 	switch o.Kind {
 	case OutputItem:
+		if !o.Event.Control() {
+			p.session.worked()
+		}
 		return p.applyItem(ctx, o)
 	case OutputCursor:
 		// Commit up to the first cursor at once. From then on, a failed commit can be asked for again.
@@ -141,7 +149,7 @@ func (p *pull) applyOne(ctx context.Context, o *Output) error {
 		if err := p.flush(ctx); err != nil { // earlier events must not end the suspicion
 			return err
 		}
-		if isWaiting(p.reader) {
+		if p.session.reported() || isWaiting(p.reader) {
 			return o.Err
 		}
 		p.health.suspect(o.Err)
@@ -176,7 +184,10 @@ func (p *pull) applyPoll(ctx context.Context, outputs []Output) error {
 		}
 	}
 	failed := len(items) == 0 && unusable != nil // unlike an empty list
-	var later []Output                           // what must follow the items
+	if !failed {
+		p.session.worked()
+	}
+	var later []Output // what must follow the items
 	changes, scope := p.source.Transform != nil || p.source.Updates != "", pollScope{whole: true}
 	for i := range outputs {
 		// A lost item's key is removed rather than left at an old value. Its gap comes last, or the other

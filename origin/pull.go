@@ -79,6 +79,11 @@ func (p *pull) run(ctx context.Context) error {
 		if p.nextURL, wait, served = p.health.ended(err); ctx.Err() != nil {
 			break
 		}
+		if p.session.ended(err) {
+			p.log.Log(ctx, p.level, "feed retries with a new login", "error", p.source.Describe(err))
+			wait = 0
+			continue
+		}
 		if p.final(ctx, err) {
 			return err
 		}
@@ -164,6 +169,7 @@ func (p *pull) stream(ctx context.Context) error {
 		return err
 	}
 	defer r.Close()
+	p.session.accepted = true
 	metrics.attempt(nil)
 	metrics.open.Inc()
 	defer metrics.open.Dec()
@@ -172,7 +178,7 @@ func (p *pull) stream(ctx context.Context) error {
 	if err := p.begin(ctx, resume != ""); err != nil {
 		return err
 	}
-	p.beginTransform(resume != "")
+	p.beginTransform(ctx, resume != "")
 	// Subscribers wait for the first state if one must come, since an empty one would look complete.
 	whenUp := p.opened
 	if whenUp != nil && p.source.can.Poll == 0 && (p.source.Snapshot == "" || resume != "") && !isWaiting(r) {

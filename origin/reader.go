@@ -43,6 +43,7 @@ func (p *pull) read(ctx, connection context.Context, r Reader) error {
 			return cmp.Or(context.Cause(connection), err)
 		}
 		p.health.received()
+		p.fetches.waitedFor(waited)
 		if !behind {
 			p.caughtUp(waited)
 		}

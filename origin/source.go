@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"freshet/origin/sse"
 )
 
@@ -87,7 +89,7 @@ type Source struct {
 	Updates Updates
 	// ResumeParameter is a query parameter that carries the cursor of a Transform, with any Transport.
 	ResumeParameter string
-	// Login is requested before each connection; can be nil.
+	// Login supplies the credentials of connections; can be nil.
 	Login *Login
 	// Fail returns an error if a message is the provider's error report. Such a message changes no
 	// state. nil = none is.
@@ -180,6 +182,8 @@ type Source struct {
 	client *http.Client
 	demand *demand // for the topics of Template
 	lag    lag     // for Run
+
+	fetchLimiter *rate.Limiter
 }
 
 // A Place says where in its stream a pull continues.
@@ -289,6 +293,7 @@ func (s *Source) setUp() error {
 		}
 		def(&s.Throttle, new(Throttle))
 		s.client = s.newClient()
+		s.fetchLimiter = rate.NewLimiter(fetchRate, fetchBurst)
 		s.demand = newDemand(s.MaxPulls, s.MissRate, s.MissFor)
 	})
 	return s.err

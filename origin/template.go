@@ -9,9 +9,13 @@ import (
 // expandURL puts a topic into a template's URL. Subscribers choose the topic, so everything except
 // unreserved characters and the slash is percent-encoded: no name can add a query parameter.
 func expandURL(template, prefix, topic string) string {
-	return fill(template, sse.EscapeTopic(topic), sse.EscapeTopic(topic[len(prefix):]))
+	name := topic[len(prefix):]
+	return strings.NewReplacer("{topic}", sse.EscapeTopic(topic), "{name}", sse.EscapeTopic(name)).Replace(template)
 }
 
-func fill(text, topic, name string) string {
-	return strings.NewReplacer("{topic}", topic, "{name}", name).Replace(text)
+// expandText puts a topic into a text that is sent to the provider. A backslash keeps a placeholder as
+// it is, as a GraphQL selection needs.
+func expandText(text, prefix, topic string) string {
+	name := topic[len(prefix):]
+	return strings.NewReplacer(`\{topic}`, "{topic}", `\{name}`, "{name}", "{topic}", topic, "{name}", name).Replace(text)
 }

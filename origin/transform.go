@@ -39,6 +39,10 @@ type (
 	pager interface {
 		Page(ctx context.Context, base, link string) (address string, body []byte, err error)
 	}
+	// A replayer has the responses to fetches, in place of the network.
+	replayer interface {
+		Fetched(ctx context.Context) (body []byte, err error)
+	}
 	sender interface {
 		Send(ctx context.Context, text string) error
 	}
@@ -67,6 +71,7 @@ type transformState struct {
 	resumedFrom string
 	ownCursor   bool // the program says where to resume, and the origin's ids do not
 	session     session
+	fetches     fetches
 	bases       bases
 	anonymous   bool // this connection's keyed events get no ids, so that none is dropped as a repeat
 }
@@ -74,7 +79,8 @@ type transformState struct {
 // setUpTransform prepares a new pull.
 func (p *pull) setUpTransform() {
 	s := p.source
-	p.session.login, p.bases.merging = s.Login, s.mergesAll()
+	p.session = session{login: s.Login, polled: s.can.Poll > 0}
+	p.bases.merging = s.mergesAll()
 	if s.Transform != nil {
 		p.bases.merging, _ = s.Transform.Uses()
 		p.ownCursor = !s.transport.Capabilities().Resume
@@ -99,17 +105,19 @@ func (p *pull) prepare(ctx context.Context, r Request) (_ Request, err error) {
 	if s.ResumeParameter != "" && r.After != "" {
 		r.URL = withParameter(r.URL, s.ResumeParameter, r.After)
 	}
-	if s.Login == nil {
-		return r, nil
-	}
-	return p.session.authorize(ctx, r, s.can.Poll > 0)
+	r, err = p.session.connect(ctx, r)
+	p.fetches.base, p.fetches.busy = r.URL, 0
+	return r, err
 }
 
 // beginTransform is called when a connection is made, and its gap is committed.
-func (p *pull) beginTransform(resumed bool) {
+func (p *pull) beginTransform(ctx context.Context, resumed bool) {
 	s := p.source
 	if s.Transform != nil && (p.interpreter == nil || s.can.Poll == 0) {
 		p.interpreter = s.Transform.Start(p.topic)
+	}
+	if f, ok := p.interpreter.(fetchingInterpreter); ok {
+		f.SetFetch(func(link string) ([]byte, error) { return p.fetch(ctx, link) })
 	}
 	if p.anonymous = false; !resumed && s.can.Poll == 0 && (p.losses.begun || len(p.bases.tables) > 0 || s.mergesAll()) {
 		p.bases.gap("")
@@ -128,7 +136,14 @@ func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Outpu
 			return address, body, err
 		}
 	}
+	if p.isAbandoned(&m) {
+		return dst
+	}
+	p.fetches.room = p.source.MaxMessage
 	all, err := p.interpreter.Interpret(dst, m, p.resumedFrom, fetch)
+	if p.fetches.failure != nil {
+		return p.abandon(dst, all[len(dst):], &m)
+	}
 	if err != nil {
 		return append(dst, lost("", &transformError{err}))
 	}

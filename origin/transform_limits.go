@@ -40,7 +40,7 @@ func (p *pull) vetMessage(ctx context.Context, outputs []Output) (_ []Output, fi
 				if err != nil {
 					return nil, false, err
 				}
-				if old.Outdated { // the patch is withheld
+				if old.Outdated && !o.Always { // the patch is withheld
 					continue
 				}
 				before.base = old.Data

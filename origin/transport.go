@@ -2,6 +2,7 @@ package origin
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -16,7 +17,8 @@ type Transport interface {
 	Capabilities() Capabilities
 	// Dial makes one connection, which lasts until ctx ends or the Reader is closed. If the origin
 	// refuses, the error has a method HTTPStatus() int. Any error of Dial or Reader.Next may have a
-	// method RetryAfter() time.Duration; one that wraps context.DeadlineExceeded means silence.
+	// method RetryAfter() time.Duration; one that wraps context.DeadlineExceeded means silence. An
+	// error of Dial has a method Accepted() bool if it came after the origin had accepted the connection.
 	Dial(ctx context.Context, r Request) (Reader, error)
 }
 
@@ -40,21 +42,21 @@ type Request struct {
 	URL   string // one of Source.URLs, or the expanded template; "" if the Source has neither
 	After string // the place to resume from; "" = from now on
 
-	// Expand replaces {topic} and {name} in a text, unescaped, if the feed is a template.
+	// Expand replaces {topic} and {name} in a text, unescaped, if the feed is a template. A backslash
+	// before either makes it stand for itself.
 	Expand func(text string) string
 	// Failure returns an error if a message is the provider's error report.
 	Failure func(message []byte) error
 
-	// FillLogin replaces {login.PATH} in a text, JSON-escaped. It is nil if the feed has no Login.
+	// FillLogin replaces {login.PATH} and {login_header.NAME} in a text, JSON-escaped. It is nil if the
+	// feed has no Login.
 	FillLogin func(text string) (string, error)
 	// Transformed says that a Transform takes the messages. It takes any text, and may have to answer
 	// while the Transport logs in.
 	Transformed bool
 
-	// For polls.
-	renew    func(context.Context) (Request, error) // returns the request with the current cursor and login
-	logOut   func()                                 // makes renew log in; nil = the feed has no Login
-	loggedIn bool                                   // the login was made for this request
+	renew      func(context.Context) (Request, error) // for polls: returns the request with the current cursor and login
+	credential *credential                            // nil = the feed has no Login
 
 	Header      http.Header  // a copy, which the Transport may change
 	Client      *http.Client // follows only the redirects that the feed allows
@@ -69,6 +71,16 @@ func (r Request) heed(wait time.Duration) {
 	if r.pull != nil {
 		r.pull.heed(wait)
 	}
+}
+
+// retries takes the error of a request, and reports whether to repeat it at once, with another login.
+// A Retry-After leaves that to the pull, which waits first.
+func (r Request) retries(err error) bool {
+	if r.pull == nil || !r.pull.session.retries(r.credential, err) {
+		return false
+	}
+	status, ok := errors.AsType[*StatusError](err)
+	return !ok || status.after == 0
 }
 
 // throttled reports whether another pull of the feed was told to wait.
@@ -117,7 +129,7 @@ func (s *Source) request(url, topic, after string) Request {
 	}
 	_, r.MaxMessage = s.messageLimit()
 	if s.Template != "" {
-		r.Expand = func(text string) string { return fill(text, topic, topic[len(s.Prefix):]) }
+		r.Expand = func(text string) string { return expandText(text, s.Prefix, topic) }
 	}
 	return r
 }

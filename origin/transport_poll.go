@@ -98,32 +98,36 @@ func (p *poller) fetch(ctx context.Context) error {
 
 func trimBody(body []byte) []byte { return bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff"))) }
 
-// get requests a further page, or with "" the first. It returns at most one byte more than limit. After
-// a 401 it logs in and tries again, unless the login has just been made.
+// get requests a further page, or with "" the first. It returns at most one byte more than limit. If a
+// reused login is refused, it tries once more with a new one.
 func (p *poller) get(ctx context.Context, page string, limit int) (body []byte, header http.Header, err error) {
 	r := p.request
 	r.URL, r.Header = cmp.Or(page, r.URL), r.Header.Clone()
-	r.Header.Set("Accept", cmp.Or(r.Header.Get("Accept"), acceptJSON))
 	if page == "" && p.tag != "" && p.tagged == r.URL {
 		r.Header.Set("If-None-Match", p.tag)
 	}
-	// The timeout covers the whole response: one that trickles would hold up all later polls.
-	bounded, cancel := context.WithTimeout(ctx, r.IdleTimeout)
-	defer cancel()
-	c, err := openHTTP(bounded, r)
-	if statusOf(err) == http.StatusUnauthorized && r.logOut != nil {
-		if r.logOut(); !r.loggedIn {
-			if err := p.renew(ctx); err != nil {
-				return nil, nil, err
-			}
-			return p.get(ctx, page, limit)
+	body, header, err = download(ctx, r, limit)
+	if r.retries(err) {
+		if err := p.renew(ctx); err != nil {
+			return nil, nil, err
 		}
+		return p.get(ctx, page, limit)
 	}
+	p.postpone(retryAfter(header))
+	return body, header, err
+}
+
+// download returns at most one byte more than limit of a response. It changes r.Header.
+func download(ctx context.Context, r Request, limit int) (body []byte, header http.Header, err error) {
+	r.Header.Set("Accept", cmp.Or(r.Header.Get("Accept"), acceptJSON))
+	// The timeout covers the whole response: one that trickles would hold up all that follows.
+	ctx, cancel := context.WithTimeout(ctx, r.IdleTimeout)
+	defer cancel()
+	c, err := openHTTP(ctx, r)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer c.Close()
-	p.postpone(retryAfter(c.header))
 	body, err = io.ReadAll(io.LimitReader(c, int64(limit)+1))
 	return body, c.header, err
 }

@@ -30,7 +30,8 @@ configuration, or a single entry of its feeds.
 With SAMPLE ("-" for standard input), it reads saved messages and makes no connection: an event
 stream, JSON values (one per response for a polled feed), or a WebSocket transcript in which the
 provider's lines begin with "< ". Use a sample if a relay holds the provider's only connection.
--record writes one.`,
+-record writes one. The response to a transform's {fetch: URL} is the next message; in an event
+stream it has the type "fetch".`,
 	Define: func(flags *flag.FlagSet) cli.Action {
 		var o tryOptions
 		flags.StringVar(&o.file, "config", "", "configuration `FILE` (or FRESHET_CONFIG)")

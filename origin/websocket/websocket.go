@@ -64,7 +64,9 @@ func (t *Transport) Dial(ctx context.Context, r origin.Request) (origin.Reader, 
 	} else {
 		c.running.Go(func() { c.pump(ctx) })
 		c.repeat(ctx, r.IdleTimeout/3, func() error { return c.ping(ctx) })
-		err = c.start(ctx)
+		if err = c.start(ctx); err != nil {
+			err = acceptedError{err}
+		}
 	}
 	if err != nil {
 		c.Close()
@@ -72,6 +74,14 @@ func (t *Transport) Dial(ctx context.Context, r origin.Request) (origin.Reader, 
 	}
 	return c, nil
 }
+
+// An acceptedError is a failure of Dial after the handshake.
+type acceptedError struct{ error }
+
+func (e acceptedError) Unwrap() error { return e.error }
+
+// Accepted is for origin.Transport.
+func (acceptedError) Accepted() bool { return true }
 
 type connection struct {
 	// Static after Dial.

@@ -82,7 +82,7 @@ func TestReferenceFeedsExample(t *testing.T) {
 	socket.Updates = UpdatesMerge
 	transformed := defaultFeed()
 	transformed.URL, transformed.Topic = []string{"wss://provider.example/tickers?token={login.token}"}, "tickers"
-	transformed.Login = Login{"https://provider.example/session", "POST", map[string]string{"X-Api-Key": "secret"}, "scope=tickers"}
+	transformed.Login = Login{"https://provider.example/session", "POST", map[string]string{"X-Api-Key": "secret"}, "scope=tickers", new(true)}
 	transformed.Transform = "{key: .id, data: .}"
 	polled.URL, polled.Poll, polled.Topic = []string{"https://provider.example/live"}, 15*time.Second, "matches/live"
 	redis.URL, redis.Prefix = []string{"redis://redis.example:6379/0?stream=orders"}, "orders/"

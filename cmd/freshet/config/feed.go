@@ -198,7 +198,7 @@ func (l *loader) checkTemplate(path string, f *Feed) {
 	example := strings.NewReplacer("{topic}", "1", "{name}", "1").Replace(f.Template)
 	shown := withoutSecrets(f.Template)
 	switch {
-	case !namesTopic(f.Template) && !slices.ContainsFunc(f.Send, func(s Step) bool { return namesTopic(s.Text) }):
+	case !namesTopic(f.Template) && !slices.ContainsFunc(f.Send, func(s Step) bool { return sendsTopic(s.Text) }):
 		l.complain(path, fmt.Sprintf("%q has no {topic} in it", shown))
 	case err != nil && isWebURL(example), err == nil && namesTopic(u.Fragment):
 		l.complain(path, fmt.Sprintf("%q: {topic} may appear only in the path or the query, or subscribers would choose where the feed's credentials go", shown))
@@ -212,6 +212,9 @@ func (l *loader) checkTemplate(path string, f *Feed) {
 func namesTopic(text string) bool {
 	return strings.Contains(text, "{topic}") || strings.Contains(text, "{name}")
 }
+
+// sendsTopic is namesTopic for a text of send, in which a backslash escapes a placeholder.
+func sendsTopic(text string) bool { return namesTopic(strings.ReplaceAll(text, `\{`, "")) }
 
 func isWebURL(text string) bool {
 	if rest, ok := strings.CutPrefix(text, "ws"); ok {

@@ -9,12 +9,13 @@ import (
 	"strings"
 )
 
-// Login is a request whose JSON response supplies the values of {login.PATH}.
+// Login is a request whose response supplies the values of {login.PATH} and {login_header.NAME}.
 type Login struct {
 	URL     string            `key:"url"` // "" = the feed has no login
 	Method  string            `key:"method"`
 	Headers map[string]string `key:"headers"`
 	Body    string            `key:"body"`
+	Reuse   *bool             `key:"reuse"` // nil = true
 }
 
 // Values of Feed.Updates.
@@ -44,7 +45,7 @@ func (l *loader) checkTransform(path string, f *Feed) {
 }
 
 var (
-	loginPlaceholder = regexp.MustCompile(`\{login\.[^{}]*\}`)
+	loginPlaceholder = regexp.MustCompile(`\{login(_header)?\.[^{}]*\}`)
 	httpMethod       = regexp.MustCompile(`^[A-Za-z]*$`)
 )
 
@@ -63,9 +64,11 @@ func (l *loader) checkLogin(path string, f *Feed) {
 	case !httpMethod.MatchString(login.Method):
 		l.complain(path+".login.method", fmt.Sprintf("%q is not an HTTP method", login.Method))
 	case !loginPlaceholder.MatchString(sent):
-		l.complain(path+".login", "has no use: write {login.PATH} in url, headers or send, as in {login.access_token}")
+		l.complain(path+".login", "has no use: write {login.PATH} or {login_header.NAME} in url, headers or send, as in {login.access_token}")
 	case strings.Contains(sent, "{login.}"):
 		l.complain(path+".login", "{login.} needs a path, as in {login.access_token}")
+	case strings.Contains(sent, "{login_header.}"):
+		l.complain(path+".login", "{login_header.} needs a name, as in {login_header.X-Token}")
 	}
 	l.checkHeaders(path+".login.headers", login.Headers)
 }

@@ -264,11 +264,12 @@ feeds: []
 #    unmapped_timeout: 0s               # a stream is down after this long with only unmappable messages; 0s: never
 #    updates: merge                     # a key's later items are JSON merge patches; replace: all are whole values
 #  - url: wss://provider.example/tickers?token={login.token}
-#    login:                             # requested before each connection; {login.PATH} is a value of its JSON response
+#    login:                             # its response supplies {login.PATH} (a JSON value) and {login_header.NAME}
 #      url: https://provider.example/session
 #      method: POST                     # unset: POST with a body, else GET
 #      headers: {X-Api-Key: "${ORIGIN_TOKEN}"}
 #      body: scope=tickers
+#      reuse: true                      # share a response until it expires; false: each connection logs in
 #    topic: tickers
 #    transform: '{key: .id, data: .}'   # a jq program, in place of each, event_key and event; takes topic, prefix or both
 #  - url: https://provider.example/live

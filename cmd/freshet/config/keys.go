@@ -93,7 +93,7 @@ func setText(v reflect.Value, text string) error {
 		return set(target, parseViews, text)
 	case **Rules:
 		return set(target, parseRules, text)
-	case **int, **Bytes, **time.Duration:
+	case **bool, **int, **Bytes, **time.Duration:
 		return setOptional(v, text)
 	case *[]Token:
 		return set(target, parseTokens, text)

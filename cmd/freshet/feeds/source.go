@@ -118,6 +118,7 @@ func overHTTP(source *origin.Source, c config.Feed, secure *tls.Config) {
 	source.Header = headerOf(c.Headers)
 	if l := c.Login; l.URL != "" {
 		source.Login = &origin.Login{URL: l.URL, Method: strings.ToUpper(l.Method), Header: headerOf(l.Headers), Body: l.Body}
+		source.Login.NoReuse = l.Reuse != nil && !*l.Reuse
 		if c.HTTP3 { // the login's server need not speak it
 			source.Login.Client = &http.Client{Transport: &http.Transport{
 				Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure.Clone(), DisableKeepAlives: true,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"time"
 
 	"freshet/cmd/freshet/config"
@@ -88,6 +89,17 @@ func (s *sample) Page(ctx context.Context, _, link string) (address string, body
 		return "", nil, fmt.Errorf("the sample has no message for the page %q", link)
 	}
 	return link, messages[0].Data, nil
+}
+
+// Fetched takes the next message for the response to a fetch. In an event stream that has the type
+// "fetch", and a fetch that failed has left none.
+func (s *sample) Fetched(ctx context.Context) ([]byte, error) {
+	messages, err := s.Next(ctx)
+	if err == nil && (s.format != origin.FormatSSE || messages[0].Type == "fetch") {
+		return messages[0].Data, nil
+	}
+	s.pending = slices.Concat(messages, s.pending)
+	return nil, errors.New("the sample has no response for it")
 }
 
 // Send discards a transform's message.

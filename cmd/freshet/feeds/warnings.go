@@ -18,7 +18,7 @@ func Warnings(c *config.Config) (warnings []string) {
 				"feeds[%d].max_event is %v, but the relay refuses events above limits.event_bytes (%v): raise that, too",
 				i, feed.MaxEvent, c.Limits.EventBytes))
 		}
-		if feed.Login.URL == "" && strings.Contains(fmt.Sprint(feed.URL, feed.Template, feed.Headers, feed.Send), "{login.") {
+		if feed.Login.URL == "" && loginPlaceholder.MatchString(fmt.Sprint(feed.URL, feed.Template, feed.Headers, feed.Send)) {
 			warnings = append(warnings, fmt.Sprintf("feeds[%d] has no login, so {login.PATH} is sent as written", i))
 		}
 		if sharesKeys(i, c.Feeds) {
@@ -29,6 +29,8 @@ func Warnings(c *config.Config) (warnings []string) {
 	}
 	return warnings
 }
+
+var loginPlaceholder = regexp.MustCompile(`\{login(_header)?\.`)
 
 var placeholder = regexp.MustCompile(`\{.*`)
 

@@ -19,6 +19,9 @@ const (
 	sendBurst = 1000 // messages to the provider
 	sendRate  = 100  // per second, after the burst
 	maxCursor = 4096 // bytes
+
+	maxFetches  = 1000 // for one message
+	maxFetchURL = 8192 // bytes
 )
 
 // A Feed is the origin.Transform of a feed. Set its fields, then call Compile.
@@ -37,7 +40,7 @@ type Feed struct {
 
 // Compile sets the program.
 func (f *Feed) Compile(text string) (err error) {
-	f.program, err = Compile(text, "$event", "$memory", "$cursor")
+	f.program, err = Compile(text, "$event", "$memory", "$cursor", "$url")
 	f.text = text
 	return err
 }
@@ -67,6 +70,7 @@ type interpreter struct {
 	feedTopic string // "" = the feed has only a prefix
 	memory    memory
 	sends     *rate.Limiter
+	fetch     func(link string) ([]byte, error) // nil = the feed cannot fetch
 
 	// For the current message.
 	snapshot bool
@@ -74,26 +78,48 @@ type interpreter struct {
 	pages    []page // that are still to be read
 	address  string // of the current page; "" = the first
 	polled   bool
+	fetches  []string // all that the program has asked for
 }
+
+// SetFetch gives the interpreter the means to obey {fetch: URL}.
+func (in *interpreter) SetFetch(fetch func(link string) ([]byte, error)) { in.fetch = fetch }
 
 // A page is a link, and the address of the page that has it.
 type page struct{ base, link string }
 
 // Interpret implements origin.Interpreter.
-func (in *interpreter) Interpret(dst []origin.Output, m sse.Event, cursor string, fetch origin.PageFunc) ([]origin.Output, error) {
+func (in *interpreter) Interpret(dst []origin.Output, m sse.Event, cursor string, nextPage origin.PageFunc) ([]origin.Output, error) {
 	in.memory.rollBack()
 	in.begin(dst)
 	in.Topic = cmp.Or(in.feedTopic, m.Topic)
-	in.snapshot, in.sent, in.pages, in.address, in.polled = false, 0, nil, "", fetch != nil
-	variables := [...]any{m.Type, in.memory.members, nil}
+	in.snapshot, in.sent, in.pages, in.address, in.polled = false, 0, nil, "", nextPage != nil
+	in.fetches = nil
+	variables := [...]any{nil, in.memory.members, nil, nil}
 	if cursor != "" {
 		variables[2] = cursor
 	}
-	err := in.run(m.Data, m.Type, variables[:], in.output, in.remember)
-	for ; err == nil && len(in.pages) > 0; in.pages = in.pages[1:] {
-		if in.address, m.Data, err = fetch(in.pages[0].base, in.pages[0].link); err == nil {
-			err = in.run(m.Data, m.Type, variables[:], in.output, in.remember)
+	run := func(data []byte, event string, url any) error {
+		variables[0], variables[3] = event, url
+		return in.run(data, event, variables[:], in.output, in.remember)
+	}
+	err := run(m.Data, m.Type, nil)
+	for fetched := 0; err == nil && len(in.pages)+len(in.fetches) > fetched; {
+		var body []byte
+		if len(in.pages) > 0 {
+			next := in.pages[0]
+			in.pages = in.pages[1:]
+			if in.address, body, err = nextPage(next.base, next.link); err == nil {
+				err = run(body, m.Type, nil)
+			}
+			continue
 		}
+		link := in.fetches[fetched]
+		fetched++
+		if body, err = in.fetch(link); err != nil {
+			in.memory.rollBack()
+			return in.keepCursors(len(dst)), err
+		}
+		err = run(body, "fetch", link)
 	}
 	if err == nil && in.sent > 0 && !in.sends.AllowN(time.Now(), in.sent) {
 		err = fmt.Errorf("send exceeds %d messages at once, or %d a second", sendBurst, sendRate)
@@ -106,6 +132,12 @@ func (in *interpreter) Interpret(dst []origin.Output, m sse.Event, cursor string
 		return slices.Insert(in.outputs, len(dst), in.snapshots(in.outputs[len(dst):])...), nil
 	}
 	return in.outputs, nil
+}
+
+// keepCursors returns the outputs before the message's own, and of those only the cursors.
+func (in *interpreter) keepCursors(before int) []origin.Output {
+	cursors := slices.DeleteFunc(in.outputs[before:], func(o origin.Output) bool { return o.Kind != origin.OutputCursor })
+	return in.outputs[:before+len(cursors)]
 }
 
 // Commit implements origin.Interpreter.
@@ -160,7 +192,7 @@ func (in *interpreter) output(fields map[string]any) error {
 	}
 	err := in.item(fields)
 	if _, ok := errors.AsType[unknownField](err); ok {
-		return fmt.Errorf("%w; snapshot, send, remember, cursor, gap, reconnect, next and fail each need an output of their own", err)
+		return fmt.Errorf("%w; snapshot, send, remember, cursor, gap, reconnect, next, fetch and fail each need an output of their own", err)
 	}
 	return err
 }
@@ -173,7 +205,7 @@ func (in *interpreter) command(name string, value any, fields map[string]any) (k
 		if value != true {
 			return true, fmt.Errorf("%s must be true; leave the output out with select(...)", name)
 		}
-	case "send", "cursor", "next", "fail":
+	case "send", "cursor", "next", "fetch", "fail":
 		if !isText {
 			return true, fmt.Errorf("%s must be a string; use tojson or tostring, or leave the output out with select(...)", name)
 		}
@@ -213,7 +245,23 @@ func (in *interpreter) command(name string, value any, fields map[string]any) (k
 		}
 		in.pages = append(in.pages, page{in.address, text})
 		return true, in.spend(0, len(text))
+	case "fetch":
+		return true, in.queueFetch(text)
 	}
 	in.outputs = append(in.outputs, o)
 	return true, cmp.Or(err, in.spend(0, len(text)))
+}
+
+// queueFetch takes a URL to request when the current run has ended.
+func (in *interpreter) queueFetch(link string) error {
+	switch {
+	case in.fetch == nil:
+		return errors.New("fetch is for HTTP and WebSocket feeds only")
+	case len(link) > maxFetchURL:
+		return fmt.Errorf("the URL of a fetch has %d bytes, the limit is %d", len(link), maxFetchURL)
+	case len(in.fetches) == maxFetches:
+		return fmt.Errorf("a message may have %d fetches", maxFetches)
+	}
+	in.fetches = append(in.fetches, strings.Clone(link))
+	return nil
 }

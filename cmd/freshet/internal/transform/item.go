@@ -27,7 +27,7 @@ func (name unknownField) Error() string {
 // item appends the outputs for {topic, key, event, data, remove, end, merge}.
 func (r *Runner) item(fields map[string]any) (err error) {
 	e := sse.Event{Type: r.eventType}
-	var merge, end, keyed, named, hasData bool
+	var merge, always, end, keyed, named, hasData bool
 	var data any
 	topics := []any{nil}
 	for name, value := range fields {
@@ -51,7 +51,7 @@ func (r *Runner) item(fields map[string]any) (err error) {
 		case "remove":
 			e.Remove, err = boolean(name, value)
 		case "merge":
-			merge, err = boolean(name, value)
+			merge, always, err = mergeMode(value)
 		case "end":
 			end, err = boolean(name, value)
 		default:
@@ -93,7 +93,8 @@ func (r *Runner) item(fields map[string]any) (err error) {
 			return err
 		}
 		if hasData || e.Remove {
-			r.outputs = append(r.outputs, origin.Output{Kind: origin.OutputItem, Event: e, Merge: merge && !e.Remove, Object: object})
+			item := origin.Output{Kind: origin.OutputItem, Event: e, Merge: merge && !e.Remove, Always: always, Object: object}
+			r.outputs = append(r.outputs, item)
 		}
 		if end {
 			r.outputs = append(r.outputs, origin.Output{Kind: origin.OutputItem, Event: sse.Event{Topic: e.Topic, Type: sse.TypeEnd}})
@@ -151,4 +152,17 @@ func boolean(name string, value any) (bool, error) {
 		return false, fmt.Errorf("%s must be true or false", name)
 	}
 	return b, nil
+}
+
+// mergeMode reads the field merge.
+func mergeMode(value any) (merge, always bool, err error) {
+	switch value {
+	case nil, false:
+		return false, false, nil
+	case true:
+		return true, false, nil
+	case "always":
+		return true, true, nil
+	}
+	return false, false, errors.New(`merge must be true, false or "always"`)
 }

@@ -44,7 +44,7 @@ func Compile(text string, variables ...string) (*Program, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	code, err := gojq.Compile(query, gojq.WithVariables(variables))
+	code, err := gojq.Compile(query, gojq.WithVariables(variables), withCRC32)
 	if err == nil {
 		return &Program{code}, nil
 	}

@@ -1,0 +1,217 @@
+package origin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"freshet/origin/sse"
+)
+
+// A Transform may request URLs while it interprets a message. They are fetched on the pull's goroutine,
+// so later messages wait in the transport, which reads only a bounded amount ahead. The provider's
+// message chooses the URL, hence the limits.
+const (
+	fetchBurst   = 100              // for all pulls of a feed
+	fetchRate    = 50               // per second, after the burst
+	fetchTimeout = 10 * time.Second // for one; or the idle timeout, if that is shorter
+
+	// maxFetchBacklog is how long a pull may fetch without catching up with its messages. It has caught up
+	// when it has waited for new ones for caughtUpPause, in sum.
+	maxFetchBacklog = 20 * time.Second
+	caughtUpPause   = 10 * time.Millisecond
+)
+
+var errFetchBacklog = fmt.Errorf("messages have waited for fetches for more than %v", maxFetchBacklog)
+
+// A fetchingInterpreter is an Interpreter that requests URLs. If fetch fails, Interpret must return an
+// error, and of the message's outputs only the cursors.
+type fetchingInterpreter interface {
+	SetFetch(fetch func(link string) (body []byte, err error))
+}
+
+// fetches is what a pull knows about its fetches.
+type fetches struct {
+	base string // the URL of the connection
+
+	busy   time.Duration // spent on fetches since the pull last caught up
+	waited time.Duration // for messages, in that time
+
+	// For the current message.
+	room        int   // bytes for more responses
+	failure     error // why the connection must end
+	interrupted bool  // the failure is the relay's own, so the message is not lost
+
+	abandoned uint64 // the digest of the last message with a place whose fetch has failed; 0 = none
+}
+
+// waitedFor counts time in which the origin had nothing to send.
+func (f *fetches) waitedFor(d time.Duration) {
+	f.waited += d
+	if f.waited >= caughtUpPause {
+		f.busy, f.waited = 0, 0
+	}
+}
+
+// fetch returns the body of a URL for the current message.
+func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
+	f := &p.fetches
+	target, own, err := p.fetchTarget(link)
+	if err != nil {
+		return nil, fmt.Errorf("fetch: %w", err)
+	}
+	if err := p.flush(ctx); err != nil { // earlier messages need not wait
+		f.failure, f.interrupted = err, true
+		return nil, err
+	}
+	var body []byte
+	if recording, ok := p.reader.(replayer); ok {
+		body, err = recording.Fetched(ctx)
+	} else {
+		body, err = p.fetchInTime(ctx, target, own)
+	}
+	f.room -= len(body)
+	if err == nil && f.room < 0 {
+		err = fmt.Errorf("the responses for one message are larger than max_message (%d bytes)", p.source.MaxMessage)
+	}
+	if err != nil {
+		f.failure, f.interrupted = &sideError{"fetch", err}, ctx.Err() != nil
+		return nil, f.failure
+	}
+	body = trimBody(body)
+	if observe := p.source.Observe; observe != nil {
+		observe(sse.Event{Type: "fetch", Data: body})
+	}
+	return body, nil
+}
+
+// fetchTarget resolves a link, and checks that the feed may request it. own says that it leads to a
+// server of the feed, which gets its credentials.
+func (p *pull) fetchTarget(link string) (target string, own bool, err error) {
+	base := asHTTP(p.fetches.base)
+	if base == nil {
+		return "", false, errors.New("it is for HTTP and WebSocket feeds only")
+	}
+	to, err := base.Parse(link)
+	if err != nil || link == "" || to.Hostname() == "" || to.Scheme != "http" && to.Scheme != "https" {
+		return "", false, errors.New("the URL must be relative, or http(s)://HOST/PATH")
+	}
+	to.User, to.Fragment = nil, ""
+	for _, address := range slices.Concat([]string{p.fetches.base}, p.urls) {
+		if server := asHTTP(address); server != nil && originOf(server) == originOf(to) {
+			to.User = server.User
+			return to.String(), true, nil
+		}
+	}
+	switch {
+	case !slices.ContainsFunc(p.source.Redirects, func(host string) bool { return hostMatches(host, to) }):
+		return "", false, fmt.Errorf("the URL leads to %s; a feed fetches only from %s, and from the hosts in redirects", originOf(to), originOf(base))
+	case base.Scheme == "https" && to.Scheme != "https":
+		return "", false, fmt.Errorf("the URL leads to %s; a feed with TLS fetches only with https", originOf(to))
+	}
+	return to.String(), false, nil
+}
+
+// asHTTP parses a feed's URL, with ws as http and wss as https. It returns nil for any other scheme.
+func asHTTP(address string) *url.URL {
+	u, err := url.Parse(address)
+	if err != nil || !slices.Contains([]string{"http", "https", "ws", "wss"}, u.Scheme) {
+		return nil
+	}
+	u.Scheme = strings.Replace(u.Scheme, "ws", "http", 1)
+	return u
+}
+
+// fetchInTime applies the limits of rate and time to a fetch.
+func (p *pull) fetchInTime(ctx context.Context, target string, own bool) (body []byte, err error) {
+	f, began := &p.fetches, time.Now()
+	defer func() { f.busy += time.Since(began) }()
+	left := maxFetchBacklog - f.busy
+	ctx, cancel := context.WithTimeoutCause(ctx, left, errFetchBacklog)
+	defer cancel()
+	if wait := p.source.Throttle.left(p.url()); wait > 0 && (wait > left || sleep(ctx, wait) != nil) {
+		return nil, errThrottled
+	}
+	if p.source.fetchLimiter.Wait(ctx) != nil {
+		return nil, errFetchBacklog
+	}
+	body, err = p.fetchWithLogin(ctx, target, own)
+	if err != nil && context.Cause(ctx) == errFetchBacklog {
+		return nil, errFetchBacklog
+	}
+	return body, err
+}
+
+// fetchWithLogin makes the request. If a reused login is refused, it tries once more with a new one.
+func (p *pull) fetchWithLogin(ctx context.Context, target string, own bool) (body []byte, err error) {
+	r := p.source.request("", p.topic, "") // without the target, in which no placeholder may be replaced
+	r.pull = p
+	if !own {
+		r.Header = http.Header{"User-Agent": {"freshet"}}
+	} else if r, err = p.session.authorize(ctx, r); err != nil {
+		return nil, err
+	}
+	r.URL, r.IdleTimeout = target, min(r.IdleTimeout, fetchTimeout)
+	r.Header.Del("Sec-WebSocket-Protocol")
+	began := time.Now()
+	body, _, err = download(ctx, r, p.fetches.room)
+	if err != nil && time.Since(began) >= r.IdleTimeout {
+		return nil, fmt.Errorf("the response was not complete within %v", r.IdleTimeout)
+	}
+	if err == nil {
+		err = p.source.failure(trimBody(body))
+	}
+	if r.retries(err) {
+		return p.fetchWithLogin(ctx, target, own)
+	}
+	return body, err
+}
+
+// abandon appends the outputs of a message whose fetch has failed: a loss, and the program's cursor.
+func (p *pull) abandon(dst, cursors []Output, m *sse.Event) []Output {
+	f := &p.fetches
+	cursors = slices.Clone(cursors) // they share dst's array
+	p.ownCursor = p.ownCursor || len(cursors) > 0
+	if !f.interrupted && (m.ID != "" || len(cursors) > 0) {
+		f.abandoned = p.repeats.digest("", m)
+	}
+	return append(append(dst, lost("", &transformError{f.failure})), cursors...)
+}
+
+// isAbandoned reports whether an origin has replayed the message whose fetch had failed. It would
+// otherwise end every connection.
+func (p *pull) isAbandoned(m *sse.Event) bool {
+	f := &p.fetches
+	if f.abandoned == 0 || p.resumedFrom == "" || p.source.can.Poll > 0 {
+		return false
+	}
+	return p.repeats.digest("", m) == f.abandoned
+}
+
+// applyFailedFetch reports the loss of a message, and moves the cursor past it. It returns why the
+// connection ends. A poll just fails.
+func (p *pull) applyFailedFetch(ctx context.Context, outputs []Output) error {
+	f := &p.fetches
+	failure, interrupted := f.failure, f.interrupted
+	f.failure, f.interrupted = nil, false
+	if interrupted {
+		return failure
+	}
+	if p.source.can.Poll > 0 {
+		p.drop(droppedTransform, failure)
+		return failure
+	}
+	if err := p.apply(ctx, outputs); err != nil {
+		f.abandoned = 0 // its gap is not committed
+		return err
+	}
+	if side, ok := errors.AsType[*sideError](failure); ok && side.err == errFetchBacklog {
+		p.advance("") // the origin would replay the backlog
+	}
+	return failure
+}
