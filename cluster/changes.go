@@ -18,6 +18,8 @@ type changes struct {
 	last   time.Time
 	latest *ChangeStatus // nil: no topic has changed hands here
 
+	delayed logLimit // of warnings about delayed takeovers
+
 	warnedAlone  bool      // logged that topics have no standby because no other relay may own them
 	warnedUnsafe bool      // logged that topics lack an owner or a standby for another reason
 	warnAfter    time.Time // before this time, topics may lack an owner or a standby
@@ -34,6 +36,9 @@ const (
 )
 
 func (c *changes) add(now time.Time, n agree.Notice) {
+	if n.Name == delayedTakeover && c.delayed.allow(now, delayedTakeover) {
+		c.log.Warn("delayed the takeover of a topic that this relay keeps losing", "topic", n.Topic)
+	}
 	if n.Name == string(alone) {
 		if !c.warnedAlone && c.countAt.IsZero() {
 			c.countAt = now.Add(gatherQuiet)

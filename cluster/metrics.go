@@ -43,6 +43,8 @@ type metrics struct {
 	shown       prometheus.Counter
 	forwarded   prometheus.Counter
 	publishes   prometheus.Counter
+	messages    prometheus.Counter
+	delayed     prometheus.Counter
 
 	// Owned by the node's loop.
 	appends map[agree.Topic]appended // the oldest append of each topic that its standby has not acknowledged
@@ -87,6 +89,12 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		publishes: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "freshet_cluster_forwarded_publishes_total", Help: "Publishes in those groups, those sent again after a takeover included.",
 		}),
+		messages: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "freshet_cluster_messages_total", Help: "Messages of the replication protocol that were sent to other relays, without heartbeats and gossip.",
+		}),
+		delayed: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "freshet_cluster_delayed_takeovers_total", Help: "Takeovers that had to wait, because this relay had just taken the same topic over many times.",
+		}),
 		changes: map[reason]prometheus.Counter{},
 		appends: map[agree.Topic]appended{},
 	}
@@ -109,7 +117,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	}
 	m.setMembers(nil)
 	if r != nil {
-		r.MustRegister(m.members, delivery, m.replication, m.links, m.unjoined, m.refused, m.shown, m.forwarded, m.publishes, changes)
+		r.MustRegister(m.members, delivery, m.replication, m.links, m.unjoined, m.refused, m.shown, m.forwarded, m.publishes, m.messages, m.delayed, changes)
 	}
 	return m
 }
@@ -125,8 +133,9 @@ func (m *metrics) show(now time.Time, d agree.Show) {
 	}
 }
 
-// sent counts publishes to other owners, and begins to time appends.
+// sent counts messages and the publishes in them, and begins to time appends.
 func (m *metrics) sent(x agree.Message) {
+	m.messages.Inc()
 	switch x := x.(type) {
 	case agree.Publish:
 		m.forwarded.Inc()
@@ -167,7 +176,13 @@ func (m *metrics) setMembers(members []agree.Member) {
 	}
 }
 
+// delayedTakeover is the name of the notice that a topic has met the limit on takeovers.
+const delayedTakeover = "delayed"
+
 func (m *metrics) notice(name string) {
+	if name == delayedTakeover {
+		m.delayed.Inc()
+	}
 	if c := m.changes[reason(name)]; c != nil {
 		c.Inc()
 	}

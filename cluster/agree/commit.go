@@ -20,6 +20,7 @@ type ownerState struct {
 	synced      bool // the standby has answered Enlist, and gets each Append
 	changing    bool // replaceStandby has chosen this standby, which has not acknowledged anything yet
 	forceAppend bool // send an Append even if it is empty
+	watch       watchState
 
 	standby    string
 	copyMark   uint64  // Mark of the first Append: once that is acknowledged, the standby has the whole log
@@ -256,7 +257,7 @@ func (r *Relay) onEnlisted(t *topic, from string, m Enlisted) {
 	if r.yieldToOlder(t, m.Lineage, m.Head) {
 		return
 	}
-	o.synced = true
+	o.synced, o.watch = true, watchState{}
 	delete(t.children, from)
 	delete(t.waiting, from)
 	l := t.target()

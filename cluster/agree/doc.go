@@ -66,6 +66,8 @@
 // The candidate needs one promise at least. If nobody answers, it may itself be the one that is cut off. Then it waits until gossip has
 // no other relay in view.
 //
+// A relay that has just taken the same topic over many times waits before the next (takeover_rate.go).
+//
 // An owner that was only paused goes on sending events to its old standby. Because of its promise, that relay refuses them and names the
 // new owner. So the old owner steps down. Nobody has seen those events, and it publishes them again at the new owner.
 //

@@ -46,9 +46,14 @@ func (r *Relay) knownFor(t *topic, e Ending) time.Duration {
 	if e.Erased() {
 		return r.cfg.Forget
 	}
-	known := cmp.Or(t.rule.Ended, r.cfg.Ended)
+	return r.endedFor(t.name, t.rule)
+}
+
+// endedFor is knownFor of a topic that was not erased.
+func (r *Relay) endedFor(name string, rule *ringbuf.Rule) time.Duration {
+	known := cmp.Or(rule.Ended, r.cfg.Ended)
 	if r.delayOf != nil {
-		known += r.delayOf(t.name)
+		known += r.delayOf(name)
 	}
 	return known
 }

@@ -8,14 +8,19 @@ import (
 // forget drops a topic that nobody has used for a while. A follower drops it only if its parent has all of it, an owner only if nothing
 // was published for long.
 func (r *Relay) forget(t *topic) {
-	if t.busy() {
-		t.idle = r.now
+	if t.watched() { // this may be the last call until that ends
+		t.idle = 0
 		return
 	}
-	switch t.role {
-	case follower:
+	if t.idle.IsZero() {
+		t.idle = r.now
+	}
+	switch {
+	case t.busy():
+		t.idle = r.now
+	case t.role == follower:
 		r.forgetFollowed(t)
-	case owner:
+	case t.role == owner:
 		r.forgetOwned(t)
 	default:
 		t.idle = r.now
@@ -68,28 +73,33 @@ func (r *Relay) onReleased(t *topic, from string) {
 	}
 }
 
-// forgetOwned drops a topic for the whole cluster: an empty one at once, an ended one when its end need not be known any longer, others
-// when nothing was published for long.
+// forgetOwned drops a topic for the whole cluster when its time is up.
 func (r *Relay) forgetOwned(t *topic) {
 	if !t.atRest() {
 		t.idle = r.now
 		return
 	}
-	last, keep := t.idle, r.idleFor(t)
-	switch {
-	case t.empty():
-		last, keep = t.toldOwnerAt, 2*r.cfg.Silence
-	case t.quiet.After(last):
-		last = t.quiet
+	until := r.keepUntil(t)
+	if t.own.standby != "" { // a new standby needs a moment to say that it wants the topic
+		until = max(until, t.own.standbySince.Add(2*r.cfg.Silence))
 	}
-	if t.hasEnded() {
-		last, keep = r.when(t.ended().time()), r.knownFor(t, t.ended())
-	}
-	if left := last.Add(keep).Sub(r.now); left > 0 {
-		r.in(t, left)
+	if until.After(r.now) {
+		r.at(t, until)
 		return
 	}
 	r.forgetForAll(t)
+}
+
+// keepUntil returns when an owner drops a topic that nobody wants: an empty one at once, an ended
+// one when its end need not be known any longer, others when nothing was published for long.
+func (r *Relay) keepUntil(t *topic) instant {
+	switch {
+	case t.hasEnded():
+		return r.when(t.ended().time()).Add(r.knownFor(t, t.ended()))
+	case t.empty():
+		return max(t.toldOwnerAt.Add(2*r.cfg.Silence), r.keepEmptyUntil(t))
+	}
+	return max(t.idle, t.quiet).Add(r.idleFor(t))
 }
 
 // forgetForAll drops an owned topic here and at the standby. It has no followers any more.

@@ -26,14 +26,12 @@ type memory struct {
 
 // holding is the account of one topic.
 type holding struct {
-	ring        *ringbuf.Ring // the last to which the rule was applied
-	bytes       int           // as counted in Usage.Bytes
-	expires     instant       // when to look for old events; zero: now
-	queued      ringbuf.Candidate[*topic]
-	epoch       uint64 // in which told and heard count; 0: this relay has no partner; see Watched
-	told, heard bool   // what owner and standby have told each other since the standby got its copy
-	partial     bool   // as counted in Usage.Partial
-	merging     bool   // as counted in memory.merging
+	ring    *ringbuf.Ring // the last to which the rule was applied
+	bytes   int           // as counted in Usage.Bytes
+	expires instant       // when to look for old events; zero: now
+	queued  ringbuf.Candidate[*topic]
+	partial bool // as counted in Usage.Partial
+	merging bool // as counted in memory.merging
 }
 
 // Usage returns what the topics hold and have lost since Retain was first called.
@@ -50,7 +48,6 @@ func (r *Relay) account(t *topic) {
 		}
 		t.held = &holding{queued: ringbuf.Candidate[*topic]{Owner: t}}
 	}
-	r.shareWatched(t)
 	h, ring := t.held, t.log.ring
 	if h.ring != ring && ring != nil {
 		ring.SetWindow(t.rule.Window)

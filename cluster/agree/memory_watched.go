@@ -8,34 +8,37 @@ type Watched struct {
 	On    bool
 }
 
-// watched reports whether the topic has subscribers anywhere that depend on this relay's copy.
-func (t *topic) watched() bool { return t.wanted() || t.held != nil && t.held.heard }
+// watchState is what owner and standby have told each other since the standby got its copy.
+type watchState struct{ told, heard bool }
 
-// partner returns an owner's standby or a standby's owner, once the log is copied.
-func (t *topic) partner() (name string, epoch uint64) {
+// watched reports whether the topic is wanted anywhere that depends on this relay's copy.
+func (t *topic) watched() bool {
+	_, _, w := t.partner()
+	return t.wanted() || w != nil && w.heard
+}
+
+// partner returns an owner's standby or a standby's owner once the log is copied, and else a nil w.
+func (t *topic) partner() (name string, epoch uint64, w *watchState) {
 	switch {
 	case t.own != nil && t.own.synced:
-		return t.own.standby, t.own.epoch
+		return t.own.standby, t.own.epoch, &t.own.watch
 	case t.role == standby && t.standby.synced:
-		return t.standby.owner, t.standby.epoch
+		return t.standby.owner, t.standby.epoch, &t.standby.watch
 	}
-	return "", 0
+	return "", 0, nil
 }
 
 func (r *Relay) shareWatched(t *topic) {
-	w := t.held
-	to, epoch := t.partner()
-	if w.epoch != epoch {
-		w.epoch, w.told, w.heard = epoch, false, false
-	}
-	if to != "" && w.told != t.wanted() && r.supports(to, FeatureWatched) {
+	to, epoch, w := t.partner()
+	if w != nil && w.told != t.wanted() && r.supports(to, FeatureWatched) {
 		w.told = !w.told
 		r.send(to, Watched{Topic(t.name), epoch, w.told})
 	}
 }
 
 func (r *Relay) onWatched(t *topic, from string, m Watched) {
-	if name, epoch := t.partner(); t.held != nil && name == from && epoch == m.Epoch {
-		t.held.heard = m.On
+	name, epoch, w := t.partner()
+	if w != nil && name == from && epoch == m.Epoch {
+		w.heard = m.On
 	}
 }

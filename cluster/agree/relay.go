@@ -70,6 +70,8 @@ type Relay struct {
 	promises map[string]keptPromise // of topics that were dropped here
 	swept    instant                // when old promises were last dropped
 
+	takeovers takeoverDebts
+
 	fixedRule ringbuf.Rule // of logs to which Config.Rules do not apply
 	memory    memory
 	displaced displaced

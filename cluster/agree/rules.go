@@ -49,13 +49,24 @@ func (r *Relay) ruleFor(name string) *ringbuf.Rule {
 	return r.cfg.Rules.For(sse.TopicOfLog(name))
 }
 
-// idleFor returns how long an unused topic is kept. A rule that extends the age of events extends
-// this too, or a quiet topic would take them with it. So does the lifetime of keys.
+// idleFor returns how long an unused topic is kept. A cursor log is kept as long as its source can
+// be, or a view would read the source again.
 func (r *Relay) idleFor(t *topic) time.Duration {
-	if rules := r.cfg.Rules; rules != nil && t.rule.Age > rules.Default.Age {
-		return max(r.cfg.Forget, t.rule.Age, t.rule.KeyTTL)
+	source, isCursor := strings.CutPrefix(t.name, CursorLog)
+	if !isCursor {
+		return r.idleUnder(t.rule)
 	}
-	return max(r.cfg.Forget, t.rule.KeyTTL)
+	rule := r.ruleFor(source)
+	return max(r.idleUnder(rule), r.endedFor(source, rule))
+}
+
+// idleUnder returns how long a rule keeps an unused topic. One that extends the age of events
+// extends this too, or a quiet topic would take them with it. So does the lifetime of keys.
+func (r *Relay) idleUnder(rule *ringbuf.Rule) time.Duration {
+	if rules := r.cfg.Rules; rules != nil && rule.Age > rules.Default.Age {
+		return max(r.cfg.Forget, rule.Age, rule.KeyTTL)
+	}
+	return max(r.cfg.Forget, rule.KeyTTL)
 }
 
 func (l *Log) setLimits(limits *Limits) {

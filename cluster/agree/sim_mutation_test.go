@@ -28,6 +28,7 @@ const (
 	forgetState    mutation = "do not offer values whose events are evicted"
 	expireAsNew    mutation = "rank an expiry at its own commit"
 	forgetEnd      mutation = "forget that a topic has ended"
+	ignoreStandby  mutation = "forget a topic that the standby wants"
 )
 
 // mutated changes a message between two relays as if one of them left out a step of the protocol. Nil: nothing is sent.
@@ -57,6 +58,10 @@ func (w *world) mutated(from, to *node, m Message) Message {
 		case Append:
 			x.Copy.Ended = 0
 			return x
+		}
+	case ignoreStandby:
+		if _, ok := m.(Watched); ok {
+			return nil
 		}
 	case noDetours:
 		if _, ok := m.(Pass); ok {
@@ -188,10 +193,10 @@ func TestMutations(t *testing.T) {
 		mutation
 		from int
 	}{
-		{skipFence, 341}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 15}, {forgetAlias, 28}, {doubleCommit, 1},
-		{forgetEpoch, 128}, {forgetItem, 28}, {forgetLost, 4261},
-		{switchOwner, 4}, {noDetours, 45}, {publishEarly, 178}, {trustGossip, 602}, {forgetEnd, 8}, {skipBatch, 110},
-		{mergeAsNew, 38}, {forgetState, 1697}, {expireAsNew, 72},
+		{skipFence, 341}, {ackEarly, 1}, {showEarly, 1}, {forgetOffer, 20}, {forgetAlias, 35}, {doubleCommit, 1},
+		{forgetEpoch, 128}, {forgetItem, 35}, {forgetLost, 4431},
+		{switchOwner, 4}, {noDetours, 45}, {publishEarly, 198}, {trustGossip, 611}, {forgetEnd, 8}, {skipBatch, 114},
+		{mergeAsNew, 40}, {forgetState, 1711}, {expireAsNew, 72}, {ignoreStandby, 1},
 	} {
 		t.Run(string(m.mutation), func(t *testing.T) {
 			n := max(2000, *simSeeds)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	resting "freshet/cluster/rest"
 	"freshet/ringbuf"
 )
 
@@ -29,6 +30,7 @@ type world struct {
 	calm    bool           // failures come one at a time
 	trial   *trial         // the last one
 	healing bool           // no more faults
+	work    resting.Counts // see checkRest
 }
 
 var epochStart = time.Unix(1_700_000_000, 0)
@@ -145,12 +147,14 @@ func (n *node) drain() {
 		if len(out.Messages)+len(out.Decisions) == 0 {
 			break
 		}
+		n.w.countWork(out)
 		for _, m := range out.Messages {
 			n.w.check.sent(n, m)
 			n.send(m.To, m.Message)
 		}
 		for _, d := range out.Decisions {
 			n.decide(d)
+			n.holdBriefly(d)
 		}
 	}
 	n.pump()

@@ -216,6 +216,9 @@ func (w *world) run() string {
 	if w.check.failure == "" {
 		w.check.final()
 	}
+	if w.check.failure == "" {
+		w.checkRest()
+	}
 	if w.check.failure == "" && w.seed%4 == 0 {
 		w.erase(w.plan.topics[0])
 	}

@@ -5,6 +5,7 @@ type standbyState struct {
 	owner  string
 	epoch  uint64
 	synced bool // the copy is complete
+	watch  watchState
 }
 
 // onEnlist makes this relay the standby, unless it knows an owner with a better claim or has promised to wait for one.

@@ -21,6 +21,9 @@ func (r *Relay) startTakeover(t *topic) {
 		r.at(t, t.up.retry)
 		return
 	}
+	if r.delayTakeover(t) {
+		return
+	}
 	t.role, t.up, t.standby = candidate, upstream{}, standbyState{}
 	t.cand = &candidateState{epoch: r.drawEpoch(), asked: map[string]bool{}, answers: map[string]Have{}}
 	for _, m := range r.members(false) {
@@ -204,6 +207,9 @@ func (r *Relay) becomeOwner(t *topic, epoch uint64, reason string) {
 		t.own.backed, t.own.live = true, true
 	} else if len(cand.answers) == 0 {
 		t.own.missed = from
+	}
+	if cand != nil {
+		r.countTakeover(t)
 	}
 	l := t.target()
 	t.rerouteUpTo = max(t.rerouteUpTo, l.head())

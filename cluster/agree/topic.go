@@ -28,7 +28,7 @@ type topic struct {
 	role            role
 	marked          bool   // is in Relay.dirty
 	filled          bool   // is counted in Relay.filled
-	open, pinned    bool   // wanted by subscribers here; by this relay itself
+	open, pinned    bool   // wanted by subscribers here; by a hold of this process
 	unmergedPartial bool   // see Offer.Partial
 	awaitsMerge     bool   // subscribers here may have read an unmerged branch; see merge_abandoned.go
 	opened          bool   // this process was told Opened
@@ -60,7 +60,7 @@ type topic struct {
 	leftOwner  instant // when it last changed a parent that worked; see rejoin
 
 	settled instant // since when the log is complete; zero: it is not
-	idle    instant // since when nobody wants the topic
+	idle    instant // since when nobody wants the topic; zero: somebody does
 	quiet   instant // when something new was last shown
 
 	children    map[string]*child   // relays that follow from here
@@ -185,6 +185,7 @@ func (r *Relay) announce(t *topic) {
 	r.expireKeys(t)
 	r.abandonBranches(t)
 	r.checkState(t)
+	r.shareWatched(t)
 	r.account(t)
 	if t.filled == t.empty() {
 		t.filled = !t.filled

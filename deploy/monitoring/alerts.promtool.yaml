@@ -150,3 +150,18 @@ tests:
             exp_annotations:
               summary: Feed quotes has had no event for half an hour
               runbook: runbook.md#freshetfeedsilent
+
+  - name: one relay meets the limit on takeovers once, another keeps meeting it
+    interval: 1m
+    input_series:
+      - {series: 'freshet_cluster_delayed_takeovers_total{job="freshet", instance="a"}', values: "0x4 3x20"}
+      - {series: 'freshet_cluster_delayed_takeovers_total{job="freshet", instance="b"}', values: "0x4 60+60x20"}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: FreshetTakeoversRepeat}
+      - eval_time: 11m
+        alertname: FreshetTakeoversRepeat
+        exp_alerts:
+          - exp_labels: {severity: warning, job: freshet, instance: b}
+            exp_annotations:
+              summary: b takes the same topic over again and again
+              runbook: runbook.md#freshettakeoversrepeat

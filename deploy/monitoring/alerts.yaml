@@ -82,6 +82,14 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value }} topics that would lose events if one more relay died"
           runbook: runbook.md#freshettopicsatrisk
 
+      - alert: FreshetTakeoversRepeat
+        expr: rate(freshet_cluster_delayed_takeovers_total[5m]) > 0
+        for: 6m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} takes the same topic over again and again"
+          runbook: runbook.md#freshettakeoversrepeat
+
       - alert: FreshetNearlyFull
         expr: |
           freshet_relay_subscribers > ignoring (limit) 0.8 * freshet_relay_limit{limit="subscribers"}

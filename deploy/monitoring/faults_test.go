@@ -80,6 +80,14 @@ var allFaults = []fault{
 		s.publish(relay, "once")
 		return []string{relay.URL("admin")}
 	}},
+	{"freshet-thrashing", []string{"FreshetTakeoversRepeat"}, func(s *scene) []string {
+		relay := s.relay("-set", "limits.topics=1")
+		s.every(100*time.Millisecond, func() { // each displaces the other
+			s.publish(relay, "one")
+			s.publish(relay, "other")
+		})
+		return []string{relay.URL("admin")}
+	}},
 	{"freshet-forgetful", []string{"FreshetHistoryNotWritten"}, func(s *scene) []string {
 		return []string{s.relay("-set", "history.dir=/sys/freshet").URL("admin")} // where not even root may write
 	}},

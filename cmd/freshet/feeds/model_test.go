@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"freshet/cluster/rest"
 	"freshet/cmd/freshet/config"
 	"freshet/origin/sse"
 	"freshet/relay"
@@ -150,6 +151,9 @@ func (m *model) play() {
 	}
 	m.checkLogs()
 	m.checkAttempts()
+	if err := rest.Watch(time.Minute, m.counts); err != nil { // the provider has no more news
+		m.t.Error(err)
+	}
 	if m.t.Failed() {
 		m.t.Log(strings.Join(m.story, ", "))
 	}

@@ -80,6 +80,7 @@ func newStage(t *testing.T, feedList string, origins http.RoundTripper, c relay.
 	n.Alone, n.LogHandlers, n.Log = true, map[string]func(string, []agree.Entry){}, slog.New(slog.DiscardHandler)
 	n.Limits = agree.Limits{Events: cmp.Or(c.Topics.Events, conf.Topics.Events), Bytes: int(conf.Topics.Bytes), Age: conf.Topics.Age, Keys: conf.Topics.Keys}
 	n.Topics, n.PublishKeys = cmp.Or(c.Limits.Topics, conf.Limits.Topics), conf.Limits.PublishKeys
+	n.Metrics = counts
 	n.Linger, n.Forget = conf.Topics.Linger, conf.Topics.Forget
 	c.Dev, c.Logs = true, n
 	if s.relay, err = relay.New(c); err != nil {

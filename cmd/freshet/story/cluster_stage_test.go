@@ -51,10 +51,12 @@ type member struct {
 	up      atomic.Bool  // it runs; a member that was killed or is leaving does not
 }
 
-// newClusterStage starts n relays, r1 and so on, and waits until they see one another.
+// newClusterStage starts n relays, r1 and so on, and waits until they see one another. At the end of the
+// test they must come to rest; see checkRest.
 func newClusterStage(t testing.TB, n int, set ...func(*config.Config)) *clusterStage {
 	t.Helper()
 	s := &clusterStage{t: t, net: faultnet.New()}
+	unrested.Store(t, s)
 	var all sync.WaitGroup
 	for i := range n {
 		m := s.add(fmt.Sprintf("r%d", i+1), set...)
@@ -132,6 +134,8 @@ func (m *member) start() {
 	})
 	stop := m.stop
 	t.Cleanup(func() {
+		checkRest(t)
+		unrested.Delete(t) // the others take over from here on
 		if err := stop(); err != nil {
 			t.Errorf("%s: %v", m.name, err)
 		}

@@ -110,6 +110,7 @@ func watch(t testing.TB, name, topic string, m manner, where func() string, set 
 		w.run(ctx)
 	}()
 	t.Cleanup(w.leave)
+	t.Cleanup(func() { checkRest(t) })
 	return w
 }
 

@@ -1,0 +1,89 @@
+// Package rest checks, for tests, that a cluster at rest does nothing. A cluster is at rest when no
+// client publishes, comes or goes, no provider has news, and no relay or link changes. Idle
+// subscribers and holds may stay.
+package rest
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// heartbeat is the period of a link's pings. What a relay repeats at rest, such as a feed's cursor or
+// its wish for a template's topic, is far rarer.
+const heartbeat = 300 * time.Millisecond
+
+// Counts are the sums of some relays' counters.
+type Counts struct {
+	Relays    int
+	Takeovers int // and all other changes of an owner or a standby
+	Messages  int // of the replication protocol
+	Commits   int // events that became visible, in any log
+}
+
+// Read returns the Counts of relays, given the registry of each one's cluster.Node.Metrics.
+func Read(relays ...prometheus.Gatherer) (Counts, error) {
+	var c Counts
+	for _, relay := range relays {
+		families, err := relay.Gather()
+		if err != nil {
+			return c, err
+		}
+		sums := map[string]float64{}
+		for _, family := range families {
+			for _, m := range family.GetMetric() {
+				sums[family.GetName()] += m.GetCounter().GetValue()
+			}
+		}
+		if err := c.Add(sums); err != nil {
+			return c, err
+		}
+	}
+	return c, nil
+}
+
+// Add adds one relay, given its metrics by name, each summed over its labels.
+func (c *Counts) Add(metrics map[string]float64) error {
+	c.Relays++
+	for name, count := range map[string]*int{
+		"freshet_cluster_ownership_changes_total": &c.Takeovers,
+		"freshet_cluster_messages_total":          &c.Messages,
+		"freshet_cluster_shown_events_total":      &c.Commits,
+	} {
+		value, found := metrics[name]
+		if !found {
+			return fmt.Errorf("a relay has no metric %s", name)
+		}
+		*count += int(value)
+	}
+	return nil
+}
+
+// Check returns an error if relays at rest did too much between two readings: any takeover, or more
+// messages or commits than one for each relay and heartbeat.
+func Check(before, after Counts, elapsed time.Duration) error {
+	takeovers := after.Takeovers - before.Takeovers
+	messages := after.Messages - before.Messages
+	commits := after.Commits - before.Commits
+	most := after.Relays * int(elapsed/heartbeat)
+	if takeovers > 0 || messages > most || commits > most {
+		return fmt.Errorf("%d relays at rest made %d takeovers, %d messages and %d commits in %v; want at most 0, %d and %d",
+			after.Relays, takeovers, messages, commits, elapsed, most, most)
+	}
+	return nil
+}
+
+// Watch sleeps for d, and checks what the relays did meanwhile. It is meant for virtual time.
+func Watch(d time.Duration, relays ...prometheus.Gatherer) error {
+	before, err := Read(relays...)
+	if err != nil {
+		return err
+	}
+	time.Sleep(d)
+	after, err := Read(relays...)
+	if err != nil {
+		return err
+	}
+	return Check(before, after, d)
+}
