@@ -25,6 +25,7 @@ type Member struct {
 	Protocol uint8  // the oldest version of the link protocol that it speaks
 	Version  string // of its program; empty: not announced
 	settings uint64 // see Node.Settings
+	feeds    uint64 // see Node.FeedSettings
 }
 
 // Members knows by gossip which relays are in view. It does not decide who owns what.
@@ -59,6 +60,7 @@ type Members struct {
 	mu       sync.Mutex // guards what follows; memberlist's callbacks lock it, so hold it briefly
 	state    agree.State
 	settings uint64 // see Node.Settings
+	feeds    uint64 // see Node.FeedSettings
 	alive    map[string]Member
 	wake     chan struct{} // capacity 1: alive has changed
 
@@ -202,7 +204,7 @@ func (m *Members) untilGossiped(update func() error) (err error) {
 		err = update()
 		m.mu.Lock()
 		self, member := m.alive[m.Name]
-		stale := member && (self.State != m.state || self.settings != m.settings)
+		stale := member && (self.State != m.state || self.settings != m.settings || self.feeds != m.feeds)
 		m.mu.Unlock()
 		if !stale {
 			break
@@ -211,17 +213,24 @@ func (m *Members) untilGossiped(update func() error) (err error) {
 	return err
 }
 
-// otherSettings lists the relays in view whose settings differ from those of this relay.
-func (m *Members) otherSettings() (names []string) {
+// otherSettings lists the relays in view whose settings differ from those of this relay, and those
+// among them whose feeds or views do.
+func (m *Members) otherSettings() (all, feeds []string) {
+	differ := func(a, b uint64) bool { return a != 0 && b != 0 && a != b }
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, x := range m.alive {
-		if x.Name != m.Name && x.settings != 0 && m.settings != 0 && x.settings != m.settings {
-			names = append(names, x.Name)
+		switch {
+		case x.Name == m.Name:
+		case differ(x.feeds, m.feeds):
+			all, feeds = append(all, x.Name), append(feeds, x.Name)
+		case differ(x.settings, m.settings):
+			all = append(all, x.Name)
 		}
 	}
-	slices.Sort(names)
-	return names
+	slices.Sort(all)
+	slices.Sort(feeds)
+	return all, feeds
 }
 
 // ownState returns the state that this relay has announced.

@@ -29,6 +29,9 @@ type metadata struct {
 
 	// Since version 3.
 	features agree.Features // 0: the metadata has an earlier version
+
+	// Since version 4.
+	feeds uint64 // see Node.FeedSettings; 0: unknown
 }
 
 const metadataVersion = 1
@@ -42,7 +45,7 @@ const (
 func (m *Members) metadata() metadata {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return metadata{m.Protocol, m.Role, m.state, m.Region, m.linkAddress, m.settings, m.maxProtocol, m.version[:min(len(m.version), maxVersion)], agree.SupportedFeatures()}
+	return metadata{m.Protocol, m.Role, m.state, m.Region, m.linkAddress, m.settings, m.maxProtocol, m.version[:min(len(m.version), maxVersion)], agree.SupportedFeatures(), m.feeds}
 }
 
 // check returns an error if gossip cannot carry what this relay says of itself.
@@ -67,14 +70,21 @@ func (m *Members) check() error {
 	return nil
 }
 
-func (d metadata) append(b []byte) []byte {
-	version := uint8(metadataVersion)
-	if d.maxProtocol != 0 {
-		version = 2
-		if d.features != 0 {
-			version = 3
-		}
+// wireVersion returns the oldest version that has all of d.
+func (d metadata) wireVersion() uint8 {
+	switch {
+	case d.maxProtocol == 0:
+		return metadataVersion
+	case d.feeds != 0:
+		return 4
+	case d.features != 0:
+		return 3
 	}
+	return 2
+}
+
+func (d metadata) append(b []byte) []byte {
+	version := d.wireVersion()
 	b = append(b, version, d.protocol, uint8(d.role), uint8(d.state))
 	for _, s := range [...]string{d.region, d.link} {
 		b = binary.AppendUvarint(b, uint64(len(s)))
@@ -88,6 +98,9 @@ func (d metadata) append(b []byte) []byte {
 	}
 	if version >= 3 {
 		b = binary.BigEndian.AppendUint64(b, uint64(d.features))
+	}
+	if version >= 4 {
+		b = binary.BigEndian.AppendUint64(b, d.feeds)
 	}
 	return b
 }
@@ -124,6 +137,13 @@ func parseMetadata(b []byte) (metadata, error) {
 			return metadata{}, errMetadata
 		}
 		d.features = agree.Features(binary.BigEndian.Uint64(b))
+		b = b[8:]
+	}
+	if version >= 4 {
+		if len(b) < 8 {
+			return metadata{}, errMetadata
+		}
+		d.feeds = binary.BigEndian.Uint64(b)
 	}
 	return d, nil
 }
@@ -142,5 +162,6 @@ func (d metadata) member(name string, addr net.IP) Member {
 		Protocol: d.protocol,
 		Version:  d.version,
 		settings: d.settings,
+		feeds:    d.feeds,
 	}
 }

@@ -33,11 +33,14 @@ func TestGoldenMetadata(t *testing.T) {
 	second.maxProtocol, second.version = 2, "v"
 	third := second
 	third.features = 7
+	fourth := third
+	fourth.feeds = 9
 	const common = "\x01\x01\x02\x02eu\x02:1\x00\x00\x00\x00\x00\x00\x00\x05"
 	for want, d := range map[string]metadata{
 		"\x01" + common:               d,
 		"\x02" + common + "\x02\x01v": second,
-		"\x03" + common + "\x02\x01v\x00\x00\x00\x00\x00\x00\x00\x07": third,
+		"\x03" + common + "\x02\x01v\x00\x00\x00\x00\x00\x00\x00\x07":                                 third,
+		"\x04" + common + "\x02\x01v\x00\x00\x00\x00\x00\x00\x00\x07\x00\x00\x00\x00\x00\x00\x00\x09": fourth,
 	} {
 		if got := string(d.append(nil)); got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -80,6 +83,7 @@ func TestNames(t *testing.T) {
 func FuzzMetadata(f *testing.F) {
 	f.Add(metadata{region: "eu", link: "a:1"}.append(nil))
 	f.Add(metadata{maxProtocol: 2, version: "v", features: 7}.append(nil))
+	f.Add(metadata{maxProtocol: 2, features: 7, feeds: 9}.append(nil))
 	f.Add([]byte{1, 1, 0, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d, err := parseMetadata(b)

@@ -47,7 +47,11 @@ type Node struct {
 	Version     string       // of this program, shown by Status at every relay; up to 64 bytes
 	Log         *slog.Logger // nil: discard
 	Metrics     prometheus.Registerer
-	Network     Network // nil: the real one
+
+	// FeedSettings is like Settings, for the feeds and views. It is a hash of its own, because older
+	// relays do not announce it; 0: not compared.
+	FeedSettings uint64
+	Network      Network // nil: the real one
 
 	// OwnershipChanged is called when this relay begins or ceases to own a topic or a feed's log, under the rules of Rings. The epoch
 	// tells the owner's events from those of earlier owners. Nil: not called.
@@ -177,10 +181,11 @@ func (n *Node) Run(ctx context.Context) error {
 	n.relay.SetRoundTrip(n.links.roundTrip)
 	n.roster = newRoster(n.Name, n.Log, n.links.silentFor)
 	if n.Metrics != nil {
-		n.Metrics.MustRegister(newTopicMetrics(n), newLinkMetrics(n.links), newSettingsMetric(n))
+		n.Metrics.MustRegister(newTopicMetrics(n), newLinkMetrics(n.links), newSettingsMetric(n), newFeedSettingsMetric(n))
 	}
 	n.members = &Members{
 		settings: n.Settings,
+		feeds:    n.FeedSettings,
 		Name:     n.Name, Cluster: n.Cluster, Gossip: n.Gossip, Advertise: n.Advertise, Join: n.Join, Keys: n.Keys, Region: n.Region, Role: n.Role,
 		Protocol: Protocol, maxProtocol: supportedProtocols.max, version: n.Version, Log: n.Log, Network: n.Network,
 		onJoinFailed: func(attempts int) { n.metrics.unjoined.Add(float64(attempts)) },

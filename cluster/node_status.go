@@ -16,7 +16,10 @@ type Status struct {
 	Members []MemberStatus `json:"members"` // in view, or lost within the last hour
 	Topics  agree.Counts   `json:"topics"`
 	Differ  []string       `json:"other_settings,omitempty"` // relays whose settings differ from this one's, but should not
-	Change  *ChangeStatus  `json:"last_change,omitempty"`    // none: no topic has changed hands here
+
+	OtherFeeds []string `json:"other_feeds,omitempty"` // those of Differ whose feeds or views differ
+
+	Change *ChangeStatus `json:"last_change,omitempty"` // none: no topic has changed hands here
 
 	Outdated     []string            `json:"outdated,omitempty"`     // see Node.Outdated
 	Lacking      map[string][]string `json:"lacking,omitempty"`      // by name, the features of this relay that an older one lacks
@@ -108,7 +111,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	s.Differ = n.members.otherSettings()
+	s.Differ, s.OtherFeeds = n.members.otherSettings()
 	s.Outdated, s.Lacking, s.Incompatible = n.Outdated(), n.lackingFeatures(), n.links.incompatible()
 	alive := n.members.Alive()
 	for _, m := range alive {

@@ -77,13 +77,27 @@ func (o *ownerWarning) update(n *Node, self agree.State, view []agree.Member) {
 
 // SetSettings changes Settings while the node runs.
 func (n *Node) SetSettings(settings uint64) error {
+	return n.changeSettings(func(m *Members) { m.settings = settings })
+}
+
+// SetFeedSettings changes FeedSettings while the node runs.
+func (n *Node) SetFeedSettings(settings uint64) error {
+	return n.changeSettings(func(m *Members) { m.feeds = settings })
+}
+
+// changeSettings tells the other relays if change has changed a hash.
+func (n *Node) changeSettings(change func(*Members)) error {
 	select {
 	case <-n.started:
 	default:
 		return ErrClosed
 	}
+	before := n.members.metadata()
 	n.members.mu.Lock()
-	n.members.settings = settings
+	change(n.members)
 	n.members.mu.Unlock()
+	if n.members.metadata() == before {
+		return nil
+	}
 	return n.members.broadcast()
 }

@@ -128,5 +128,15 @@ func TestOtherSettings(t *testing.T) {
 		time.Sleep(time.Second)
 		want("r2")
 		want("r3")
+
+		if err := errors.Join(c.relays[1].SetFeedSettings(1), c.relays[2].SetFeedSettings(2)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		want("r1")
+		want("r2", "r3")
+		if s, _ := c.relays[2].Status(t.Context()); !slices.Equal(s.OtherFeeds, []string{"r2"}) {
+			t.Errorf("the feeds of r3 differ from those of %v", s.OtherFeeds)
+		}
 	})
 }

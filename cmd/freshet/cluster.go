@@ -109,6 +109,9 @@ func writeCluster(w io.Writer, s cluster.Status, now time.Time) error {
 	if len(s.Differ) > 0 {
 		fmt.Fprintf(&text, "settings differ from those of %s\n", strings.Join(s.Differ, ", "))
 	}
+	if len(s.OtherFeeds) > 0 {
+		fmt.Fprintf(&text, "feeds or views differ from those of %s\n", strings.Join(s.OtherFeeds, ", "))
+	}
 	if s.Change != nil {
 		fmt.Fprintf(&text, "%v ago it %s\n", now.Sub(s.Change.Time).Round(time.Second), changeText(*s.Change))
 	}

@@ -136,6 +136,20 @@ tests:
               summary: The relays of freshet disagree on topic rules or other shared settings
               runbook: runbook.md#freshetsettingsdiffer
 
+  - name: one reload of feeds reaches all relays, and the next misses one
+    interval: 1m
+    input_series:
+      - {series: 'freshet_cluster_other_feeds{job="freshet", instance="a"}', values: "1 0x8 1x9"}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: FreshetFeedsDiffer}
+      - eval_time: 12m
+        alertname: FreshetFeedsDiffer
+        exp_alerts:
+          - exp_labels: {severity: critical, job: freshet}
+            exp_annotations:
+              summary: The relays of freshet have different feeds or views
+              runbook: runbook.md#freshetfeedsdiffer
+
   - name: one feed pauses for twenty minutes, another stops
     interval: 1m
     input_series:

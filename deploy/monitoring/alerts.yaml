@@ -140,6 +140,14 @@ groups:
           summary: "The relays of {{ $labels.job }} disagree on topic rules or other shared settings"
           runbook: runbook.md#freshetsettingsdiffer
 
+      - alert: FreshetFeedsDiffer
+        expr: max by (job) (freshet_cluster_other_feeds) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The relays of {{ $labels.job }} have different feeds or views"
+          runbook: runbook.md#freshetfeedsdiffer
+
       - alert: FreshetMirrorCutOff
         expr: freshet_mirror_up == 0
         for: 2m

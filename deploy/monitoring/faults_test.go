@@ -127,6 +127,12 @@ var allFaults = []fault{
 		s.member("other", one.URL("gossip"), "-set", "topics.rules=[{match: chat/*, age: 30d}]")
 		return []string{one.URL("admin")}
 	}},
+	{"freshet-converting", []string{"FreshetFeedsDiffer"}, func(s *scene) []string {
+		feed := "feeds: [{url: 'http://127.0.0.1:1/prices', topic: prices, transform: '{data: (%s)}'}]"
+		one := s.member("one", "", "-config", s.file(fmt.Sprintf(feed, ".cents / 100")))
+		s.member("other", one.URL("gossip"), "-config", s.file(fmt.Sprintf(feed, ".cents")))
+		return []string{one.URL("admin")}
+	}},
 	{"freshet-cut-off", []string{"FreshetMirrorCutOff"}, func(s *scene) []string {
 		upstream := s.relay()
 		mirror := stage.Relay(s.t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "mirror.of="+upstream.URL("plain"))
@@ -163,12 +169,13 @@ func faults(t *testing.T) map[string][]string {
 	s := newScene(t)
 	one := s.member("one", "", "-public", "127.0.0.1:0", "-self-signed")
 	feed := "-feed=" + one.URL("plain") + "/events/busy=copy"
-	two := s.relay(feed)
+	two := s.relay(feed, "-set", "views=[{match: copy, prefix: again/}]", "-set", "history.dir="+t.TempDir())
+	mirror := stage.Relay(t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "mirror.of="+one.URL("plain"))
 	three := s.member("three", one.URL("gossip"))
 	s.view(three, "busy", "gzip")
 	s.view(one, "busy", "")
 	s.every(100*time.Millisecond, func() { s.publish(three, "busy") })
-	jobs := map[string][]string{healthy: {one.URL("admin"), two.URL("admin"), three.URL("admin")}}
+	jobs := map[string][]string{healthy: {one.URL("admin"), two.URL("admin"), three.URL("admin"), mirror.URL("admin")}}
 	for _, f := range allFaults {
 		jobs[f.job] = f.make(s)
 	}
@@ -195,6 +202,16 @@ func newScene(t *testing.T) *scene {
 func (s *scene) relay(flags ...string) *child.Process {
 	s.t.Helper()
 	return stage.Relay(s.t, append([]string{"-dev", "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0"}, flags...)...)
+}
+
+// file returns the path of a new configuration file.
+func (s *scene) file(text string) string {
+	s.t.Helper()
+	path := filepath.Join(s.t.TempDir(), "freshet.yaml")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	return path
 }
 
 // member starts a relay that joins another; with none it begins a cluster.
