@@ -37,6 +37,7 @@ func subscribe(ctx context.Context, cancel context.CancelFunc, server *server, c
 		fail(err)
 		return nil, err
 	}
+	server.reads.quiet.Store(int64(server.checkInterval() - linkInterval))
 	s := &subscription{Queue: queue.New(), cancel: cancel}
 	s.running.Go(func() { fail(keepAlive(ctx, server, pubsub)) })
 	s.running.Go(func() {
@@ -46,15 +47,16 @@ func subscribe(ctx context.Context, cancel context.CancelFunc, server *server, c
 	return s, nil
 }
 
-// keepAlive makes a quiet server send something, and watches a replica's link.
+// keepAlive makes a quiet server send something, and watches its role: a primary can become a replica
+// without closing the connection.
 func keepAlive(ctx context.Context, server *server, pubsub *redis.PubSub) (err error) {
-	for tick := time.Tick(linkInterval); err == nil; {
+	for tick := time.Tick(server.checkInterval()); err == nil; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick:
 		}
-		if err = pubsub.Ping(ctx); err == nil && server.replica {
+		if err = pubsub.Ping(ctx); err == nil {
 			err = server.checkLink(ctx, 0)
 		}
 	}

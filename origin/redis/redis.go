@@ -3,6 +3,8 @@
 //	redis://HOST:PORT/DB?stream=KEY        resumes exactly, with a gap if entries were removed
 //	redis://HOST:PORT?channel=PATTERN      has no replay, so every reconnect is a gap
 //
+// &idle_check=30s slows the commands of an idle connection down.
+//
 // It leaves nothing at the server: no consumer group and no acknowledgements. The client's own
 // retries are off, since a reconnect that the Source does not see would hide a gap.
 package redis
@@ -12,12 +14,14 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
@@ -72,6 +76,8 @@ type target struct {
 	database int
 	stream   string
 	channels []string
+
+	idleCheck time.Duration
 }
 
 // errURL does not quote the URL, which may have a password.
@@ -82,14 +88,33 @@ func parseURL(address string) (to target, err error) {
 		return to, errURL
 	}
 	query, err := url.ParseQuery(to.url.RawQuery)
+	if err != nil {
+		return to, errURL
+	}
+	if to.idleCheck, err = parseIdleCheck(query); err != nil {
+		return to, err
+	}
+	query.Del("idle_check")
 	to.stream, to.channels = query.Get("stream"), slices.Compact(slices.Sorted(slices.Values(query["channel"])))
-	if err != nil || len(query) != 1 || len(query["stream"]) > 1 || to.stream == "" && query.Get("channel") == "" {
+	if len(query) != 1 || len(query["stream"]) > 1 || to.stream == "" && query.Get("channel") == "" {
 		return to, errURL
 	}
 	if to.database, err = strconv.Atoi(cmp.Or(strings.Trim(to.url.Path, "/"), "0")); err != nil || to.database < 0 {
 		return to, errURL
 	}
 	return to, nil
+}
+
+func parseIdleCheck(query url.Values) (time.Duration, error) {
+	if !query.Has("idle_check") {
+		return defaultIdleCheck, nil
+	}
+	text := query.Get("idle_check")
+	interval, err := time.ParseDuration(text)
+	if err != nil || interval < defaultIdleCheck || interval > maxIdleCheck {
+		return 0, fmt.Errorf("url: idle_check is %.20q; write a duration from 1s to 5m, such as 30s", text)
+	}
+	return interval, nil
 }
 
 // Capabilities implements origin.Transport.
@@ -115,8 +140,9 @@ func (t *Transport) Dial(ctx context.Context, r origin.Request) (reader origin.R
 		secure = cmp.Or(t.config.TLS, new(tls.Config)).Clone()
 		secure.ServerName = to.url.Hostname()
 	}
-	options.Dialer = dialer(secure)
-	client := &server{Client: redis.NewClient(options)}
+	shared := new(reads)
+	options.Dialer = dialer(secure, shared)
+	client := &server{Client: redis.NewClient(options), idleCheck: to.idleCheck, reads: shared}
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { client.Close() }) // a context alone interrupts no read
 	if err := client.checkLink(ctx, 0); err != nil {

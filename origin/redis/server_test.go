@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,6 +54,46 @@ func TestReplicaNeedsItsPrimary(t *testing.T) {
 	detached(failure(ctx, channel))
 }
 
+func TestChannelNoticesDemotedPrimary(t *testing.T) {
+	t.Parallel()
+	other, s := startServer(t), startServer(t, "--masterauth", "wrong")
+	channel := s.dial("channel=c", "")
+	host, port, _ := net.SplitHostPort(other.client.Options().Addr)
+	s.do("REPLICAOF " + host + " " + port)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := failure(ctx, channel); err == nil || !strings.Contains(err.Error(), "replica without a link") {
+		t.Fatalf("got %v", err)
+	}
+}
+
+// The interval is longer than a reply may take.
+func TestIdleCheckSlowsCommandsDown(t *testing.T) {
+	t.Parallel()
+	s := startServer(t)
+	s.do("XADD s 1-0 data x")
+	channel := s.dial("channel=c&idle_check=5m", "")
+	stream := s.dial("stream=s&idle_check=6s", "").(*streamReader)
+	s.do("CONFIG RESETSTAT")
+	began := time.Now()
+	if woken, err := stream.wait(t.Context()); woken || err != nil || time.Since(began) < patience {
+		t.Fatalf("an idle stream's wait ended after %v: %v, %v", time.Since(began), woken, err)
+	}
+	stats := s.client.Info(t.Context(), "commandstats").Val()
+	if !strings.Contains(stats, "cmdstat_xread:calls=1,") || strings.Contains(stats, "ping") || strings.Contains(stats, "role") {
+		t.Errorf("the commands were %s", stats)
+	}
+	s.do("XADD s 2-0 data x", "PUBLISH c x")
+	s.want(stream, "2-0 x")
+	s.want(channel, "p/c x")
+
+	for _, value := range []string{"", "30", "10ms", "1h"} {
+		if _, err := New(Config{URLs: []string{"redis://h?stream=s&idle_check=" + value}}); err == nil || !strings.Contains(err.Error(), "1s to 5m") {
+			t.Errorf("idle_check=%s: %v", value, err)
+		}
+	}
+}
+
 func TestUsersOfTheManual(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/redis.md")
@@ -92,7 +131,7 @@ func TestDeadlineIsOnProgress(t *testing.T) {
 				far.Write([]byte{0})
 			}
 		}()
-		if got, err := io.ReadAll(progressConn{near, new(atomic.Bool)}); len(got) != 100 || !errors.Is(err, os.ErrDeadlineExceeded) {
+		if got, err := io.ReadAll(progressConn{near, new(reads)}); len(got) != 100 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("%d bytes, then %v", len(got), err)
 		}
 	})

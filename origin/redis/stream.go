@@ -76,7 +76,7 @@ func (s *streamReader) Close() { s.cancel() }
 
 func (s *streamReader) Next(ctx context.Context) ([]sse.Event, error) {
 	for s.events = nil; len(s.events) == 0; {
-		if err := s.server.checkLink(ctx, linkInterval); err != nil {
+		if err := s.server.checkLink(ctx, s.server.checkInterval()); err != nil {
 			return nil, err
 		}
 		if !s.behind {
@@ -96,13 +96,19 @@ func (s *streamReader) Next(ctx context.Context) ([]sse.Event, error) {
 	return s.events, nil
 }
 
-// wait reports whether an entry has come within a second.
+// wait reports whether an entry has come before the stream is due for a check.
 func (s *streamReader) wait(ctx context.Context) (woken bool, err error) {
 	after := s.at.id
 	if s.at.count == vanished {
 		after = entryID{}
 	}
-	args := &redis.XReadArgs{Streams: []string{s.key, after.String()}, Count: 1, Block: time.Second}
+	block := s.server.idleCheck
+	if !s.lagging.IsZero() { // see awaitsReplication
+		block = defaultIdleCheck
+	}
+	s.server.reads.quiet.Store(int64(block - defaultIdleCheck))
+	defer s.server.reads.quiet.Store(0)
+	args := &redis.XReadArgs{Streams: []string{s.key, after.String()}, Count: 1, Block: block}
 	streams, err := s.server.XRead(ctx, args).Result()
 	if errors.Is(err, redis.Nil) {
 		return false, nil
