@@ -79,6 +79,9 @@ func lost(topic string, why error) Output {
 // interpretData applies Fail, Skip, and the Transform or the Mapper and Snapshot.
 func (p *pull) interpretData(ctx context.Context, dst []Output, m sse.Event) []Output {
 	s := p.source
+	if s.maps() {
+		m.Data = bytes.TrimPrefix(m.Data, []byte("\ufeff"))
+	}
 	if err := s.failure(m.Data); err != nil {
 		dst = append(dst, Output{Kind: OutputFail, Err: err})
 		if s.can.Poll > 0 {
@@ -94,7 +97,11 @@ func (p *pull) interpretData(ctx context.Context, dst []Output, m sse.Event) []O
 		return append(dst, skipped(m))
 	}
 	if s.Transform != nil {
-		return p.transform(ctx, dst, m)
+		all := p.transform(ctx, dst, m)
+		if len(all) == len(dst) {
+			s.Metrics.empty.Inc()
+		}
+		return all
 	}
 	clear(p.mapped)
 	if p.mapped = p.mapped[:0]; s.Mapper == nil {

@@ -14,6 +14,7 @@ type Metrics struct {
 	open     prometheus.Gauge
 	bytes    prometheus.Counter
 	events   prometheus.Counter
+	empty    prometheus.Counter
 	repeats  prometheus.Counter
 	replaced prometheus.Counter
 	jumps    prometheus.Counter
@@ -83,6 +84,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 
 		bytes:    counter("received_bytes_total", "Bytes of feeds received, inflated."),
 		events:   counter("events_total", "Events of feeds that were committed."),
+		empty:    counter("empty_messages_total", "Messages for which a feed's transform had no output, or only remember."),
 		repeats:  counter("repeats_total", "Events that an origin sent again after a reconnect."),
 		replaced: counter("ids_replaced_total", "Commits whose last event got an id from the relay: its own was in the log already, or a header cannot carry it. Events that come together are one commit."),
 		jumps:    counter("id_jumps_total", "Reconnects after which ids were missing in a sequence that counts upwards by one."),

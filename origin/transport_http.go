@@ -167,6 +167,9 @@ var errNotJSON = errors.New("the message is not JSON")
 
 var jsonStart = regexp.MustCompile(`^\s*(\[\s*)*(\{\s*"|\[\s*["0-9-])`)
 
+// nonFinite matches the numbers that Python writes beyond JSON, and that a Transform reads.
+var nonFinite = regexp.MustCompile(`NaN|-?Infinity`)
+
 // isBrokenJSON tells a damaged message from text such as a heartbeat, which has no data to lose.
 func isBrokenJSON(text []byte) bool { return jsonStart.Match(text) && !json.Valid(text) }
 
@@ -185,7 +188,7 @@ func (j *jsonReader) Next(context.Context) (events []sse.Event, err error) {
 		switch {
 		case value == nil:
 			events = append(events, Oversize())
-		case json.Valid(value):
+		case json.Valid(value), j.anyText && json.Valid(nonFinite.ReplaceAll(value, []byte("null"))):
 			events = append(events, sse.Event{Data: value})
 		case isBrokenJSON(value):
 			events = append(events, Lost(errNotJSON.Error()))

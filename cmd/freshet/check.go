@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 
 	"freshet/cmd/freshet/cli"
 	"freshet/cmd/freshet/config"
 	"freshet/cmd/freshet/feeds"
+	"freshet/cmd/freshet/internal/transform"
 	"freshet/cmd/freshet/node"
 	"freshet/relay"
 )
@@ -28,7 +30,12 @@ connections a relay can hold under the current resource limits.`,
 			if err != nil {
 				return err
 			}
-			if err := node.Check(c); err != nil {
+			mistakes := []error{node.Check(c)}
+			faults, differences := transform.Review(c)
+			for _, fault := range faults {
+				mistakes = append(mistakes, errors.New(fault))
+			}
+			if err := errors.Join(mistakes...); err != nil {
 				return err
 			}
 			fmt.Fprintf(t.Stdout, "%s: no mistake found\n", args[0])
@@ -37,7 +44,7 @@ connections a relay can hold under the current resource limits.`,
 			if weakness := node.AccessConfig(c).Weakness(); weakness != "" {
 				fmt.Fprintln(t.Stdout, weakness)
 			}
-			for _, warning := range feeds.Warnings(c) {
+			for _, warning := range append(feeds.Warnings(c), differences...) {
 				fmt.Fprintln(t.Stdout, warning)
 			}
 			if wanted := c.Limits.Connections; wanted > room {

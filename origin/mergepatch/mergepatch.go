@@ -1,4 +1,4 @@
-// Package mergepatch applies JSON merge patches (RFC 7386) to raw bytes.
+// Package mergepatch applies JSON merge patches (RFC 7396) to raw bytes.
 //
 // Members keep their order and their text, and new ones follow in the patch's order. So a patch that
 // changes nothing yields the same bytes, and 12.50 stays 12.50.

@@ -9,7 +9,7 @@ import (
 )
 
 var examples = []struct{ base, patch, want string }{
-	// RFC 7386, appendix A.
+	// RFC 7396, appendix A.
 	{`{"a":"b"}`, `{"a":"c"}`, `{"a":"c"}`},
 	{`{"a":"b"}`, `{"b":"c"}`, `{"a":"b","b":"c"}`},
 	{`{"a":"b"}`, `{"a":null}`, `{}`},
@@ -48,7 +48,7 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// model is the algorithm of RFC 7386, section 2.
+// model is the algorithm of RFC 7396, section 2.
 func model(target, patch any) any {
 	changes, ok := patch.(map[string]any)
 	if !ok {

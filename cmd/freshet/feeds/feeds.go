@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"freshet/cluster"
 	"freshet/cluster/agree"
 	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/internal/transform"
 	"freshet/origin"
 	"freshet/origin/sse"
 	"freshet/relay"
@@ -81,7 +83,8 @@ func Open(c *config.Config, log *slog.Logger, registry prometheus.Registerer) (*
 }
 
 func (f *Feeds) warn(c *config.Config) {
-	for _, warning := range Warnings(c) {
+	faults, differences := transform.Review(c) // a fault may be in a branch that never runs, so it stops no relay
+	for _, warning := range slices.Concat(Warnings(c), faults, differences) {
 		f.log.Warn(warning)
 	}
 }

@@ -1,8 +1,11 @@
 package transform
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -17,8 +20,10 @@ import (
 var errTooDeep = fmt.Errorf("a value is nested more than %d deep", mapping.MaxDepth)
 
 // appendValues appends the inputs of a message: its JSON values, or else the message as a string.
-// Numbers keep their text. encoding/json would take most of a message's time.
+// Numbers keep their text. Like jq it skips a byte order mark, and reads NaN and Infinity in objects and
+// arrays. encoding/json would take most of a message's time.
 func appendValues(dst []any, message []byte) ([]any, error) {
+	message = bytes.TrimPrefix(message, []byte(byteOrderMark))
 	d := decoder{text: string(message)}
 	if !utf8.Valid(message) { // far faster than ToValidUTF8
 		d.text = strings.ToValidUTF8(d.text, "\ufffd")
@@ -28,6 +33,9 @@ func appendValues(dst []any, message []byte) ([]any, error) {
 		for d.at < len(d.text) && strings.IndexByte(" \t\r\n\x1e", d.text[d.at]) >= 0 {
 			d.at++
 		}
+		if d.at > 0 && strings.HasPrefix(d.text[d.at:], byteOrderMark) { // joined messages have one each
+			d.at += len(byteOrderMark)
+		}
 		start := d.at
 		if start == len(d.text) && end >= 0 {
 			return values, nil
@@ -36,11 +44,24 @@ func appendValues(dst []any, message []byte) ([]any, error) {
 		if d.tooDeep {
 			return dst, errTooDeep
 		}
-		if start == end || !gjson.Valid(d.text[start:d.at]) {
+		if start == end || !d.isValid(start) {
 			return append(dst, d.text), nil
 		}
 		values = append(values, value)
 	}
+}
+
+const byteOrderMark = "\ufeff"
+
+// jsonStart matches what begins like an object or array, unlike "[12:00] text" or "{heartbeat}".
+var jsonStart = regexp.MustCompile(`^[\s\x1e]*(\[\s*)*(\{\s*(["']|$)|\[\s*("|$|(-?\d[\d.eE+-]*|true|false|null|NaN)\s*(,|$)))`)
+
+// isDamagedJSON reports whether a message with these values was meant to be JSON, and is not.
+func isDamagedJSON(message []byte, values []any) bool {
+	if _, isText := values[0].(string); !isText {
+		return false
+	}
+	return jsonStart.Match(bytes.TrimPrefix(message, []byte(byteOrderMark)))
 }
 
 // A decoder builds values from text that is validated afterwards. Their strings share its memory.
@@ -48,6 +69,19 @@ type decoder struct {
 	text    string
 	at      int
 	tooDeep bool
+
+	nonFinite bool // it has read NaN or Infinity
+}
+
+var withoutNonFinite = strings.NewReplacer("NaN", "null", "-Infinity", "null", "Infinity", "null")
+
+// isValid checks the value that was read from start on.
+func (d *decoder) isValid(start int) bool {
+	text := d.text[start:d.at]
+	if d.nonFinite && strings.ContainsAny(text, "[{") {
+		text = withoutNonFinite.Replace(text)
+	}
+	return gjson.Valid(text)
 }
 
 // next skips white space and separators, and returns the next byte, or 0 at the end.
@@ -131,7 +165,19 @@ func (d *decoder) literal() any {
 	case 'n':
 		return nil
 	}
-	return json.Number(d.text[start:d.at])
+	text := d.text[start:d.at]
+	switch text {
+	case "NaN":
+		d.nonFinite = true
+		return math.NaN()
+	case "Infinity":
+		d.nonFinite = true
+		return math.Inf(+1)
+	case "-Infinity":
+		d.nonFinite = true
+		return math.Inf(-1)
+	}
+	return json.Number(text)
 }
 
 // appendJSON encodes a value as jq does, with sorted members. Unlike gojq.Marshal it gives up, and

@@ -2,20 +2,22 @@
 //
 //	message --values--> Program --outputs--> validation --> []origin.Output
 //
-// A program has no access to the environment, files or further input. Its time, its outputs and its
-// $memory are bounded. What it allocates while it runs is not, since gojq has no such limit, so
-// programs come only from the operator's configuration.
+// A program has no access to the environment, files or further input. Its time, its outputs, its
+// $memory and what it allocates are bounded. Time and allocations are checked between instructions, so
+// one call of a built-in function can exceed them, and programs come only from the operator's
+// configuration.
 //
-// A Program is immutable. A Runner belongs to one goroutine.
+// Goroutines may share a Program. A Runner belongs to one goroutine.
 package transform
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -27,13 +29,22 @@ import (
 
 // Limits of one message.
 const (
-	defaultTimeLimit = time.Second // and as much again for each MiB of the message
-	maxOutputs       = mapping.MaxItems
-	maxOutputBytes   = 64 << 20
+	maxOutputs     = mapping.MaxItems
+	maxOutputBytes = 64 << 20
 )
 
 // A Program is a compiled jq program.
-type Program struct{ code *gojq.Code }
+type Program struct {
+	query     *gojq.Query
+	variables []string
+	current   atomic.Pointer[compilation]
+}
+
+// A compilation is a program's code, with what gojq has cached in it.
+type compilation struct {
+	code     *gojq.Code
+	patterns patternSet
+}
 
 // Compile compiles a program that may use the variables, such as "$event". An error begins with the
 // line and column in the program, where those are known.
@@ -44,9 +55,10 @@ func Compile(text string, variables ...string) (*Program, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	code, err := gojq.Compile(query, gojq.WithVariables(variables), withCRC32)
-	if err == nil {
-		return &Program{code}, nil
+	notePatterns(query)
+	program := &Program{query: query, variables: variables}
+	if err = program.compile(); err == nil {
+		return program, nil
 	}
 	// The compiler knows no positions, so look for the name, outside of comments and fields.
 	if name := undefinedName.FindStringSubmatch(err.Error()); name != nil {
@@ -56,6 +68,26 @@ func Compile(text string, variables ...string) (*Program, error) {
 		}
 	}
 	return nil, err
+}
+
+func (p *Program) compile() (err error) {
+	c := &compilation{patterns: patternSet{texts: map[string]bool{}}}
+	c.code, err = gojq.Compile(p.query,
+		gojq.WithVariables(p.variables),
+		withCRC32,
+		gojq.WithFunction(notePattern, 0, 0, c.patterns.note),
+	)
+	if err == nil {
+		p.current.Store(c)
+	}
+	return err
+}
+
+// dropPatterns replaces the program's code if that holds too many regular expressions.
+func (p *Program) dropPatterns() {
+	if p.current.Load().patterns.full.Load() {
+		_ = p.compile() // it has compiled before
+	}
 }
 
 var undefinedName = regexp.MustCompile(`not defined: ([$\w:]+)|^(input)\(s\)`)
@@ -73,13 +105,14 @@ type Runner struct {
 	Prefix  string // of the other topics that items may name; "" = there are none
 
 	timeLimit time.Duration // 0 = defaultTimeLimit
+	heapLimit uint64        // 0 = defaultHeapLimit
 
 	// For the current message.
 	outputs   []origin.Output
 	eventType string // of the items that name none
 	room      int    // for data and texts, in bytes
 	count     int    // of outputs
-	deadline  deadline
+	budget    budget
 
 	values []any
 	buffer []byte
@@ -113,15 +146,21 @@ func (r *Runner) run(message []byte, eventType string, variables []any, take fun
 		if clear(r.values); cap(r.buffer)+cap(r.values) > 64<<10 {
 			r.buffer, r.values = nil, nil
 		}
+		if err != nil {
+			r.outputs = nil
+		}
+		r.Program.dropPatterns()
+		r.budget.close()
 	}()
 	r.eventType = eventType
-	limit := cmp.Or(r.timeLimit, defaultTimeLimit) * time.Duration(1+len(message)>>20)
-	r.deadline = deadline{Context: context.Background(), began: time.Now(), limit: limit}
+	r.budget = newBudget(cmp.Or(r.timeLimit, defaultTimeLimit), cmp.Or(r.heapLimit, defaultHeapLimit), len(message))
+	first := len(r.outputs)
 	if r.values, err = appendValues(r.values[:0], message); err != nil {
 		return err
 	}
 	for _, value := range r.values {
-		results := r.Program.code.RunWithContext(&r.deadline, value, variables...)
+		r.Program.dropPatterns()
+		results := r.Program.current.Load().code.RunWithContext(&r.budget, value, variables...)
 		for result, more := results.Next(); more; result, more = results.Next() {
 			if halt, ok := result.(*gojq.HaltError); ok && halt.Value() == nil {
 				break
@@ -134,7 +173,17 @@ func (r *Runner) run(message []byte, eventType string, variables []any, take fun
 			return err
 		}
 	}
+	if isDamagedJSON(message, r.values) && !slices.ContainsFunc(r.outputs[first:], answersMessage) {
+		return errDamaged
+	}
 	return nil
+}
+
+// A program gets damaged JSON as a string, and may repair it. If it only passes over it, data is lost.
+var errDamaged = errors.New("the message is damaged JSON")
+
+func answersMessage(o origin.Output) bool {
+	return o.Kind != origin.OutputCursor && o.Kind != origin.OutputIgnored
 }
 
 func (r *Runner) accept(result any, take func(map[string]any) error) error {
@@ -168,23 +217,3 @@ func (r *Runner) spend(outputs, bytes int) error {
 	}
 	return nil
 }
-
-// A deadline is a context that needs no timer, which would cost as much as a short run. gojq calls
-// Done before each instruction.
-type deadline struct {
-	context.Context
-	began time.Time
-	limit time.Duration
-	steps uint
-}
-
-func (d *deadline) Done() <-chan struct{} {
-	if d.steps++; d.steps%64 != 0 || time.Since(d.began) < d.limit {
-		return nil
-	}
-	done := make(chan struct{})
-	close(done)
-	return done
-}
-
-func (d *deadline) Err() error { return fmt.Errorf("the program ran for more than %v", d.limit) }

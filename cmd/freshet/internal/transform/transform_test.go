@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -61,6 +62,10 @@ func TestOutputs(t *testing.T) {
 			`all 12345678901234567890 tick {"a":[1e3,"<é>"],"id":12345678901234567890,"z":1.50}`},
 		{`{data: type}`, "1 {}\n\x1e[]\x1e\"a\"", "all tick number; all tick object; all tick array; all tick string"},
 		{`{data: [.]}`, `42["a"]`, `all tick ["42[\"a\"]"]`},
+		{`objects | {data: .}`, "\ufeff{}\n\ufeff{\"a\":1}", `all tick {}; all tick {"a":1}`},
+		{`{data: [., (.a | isnan), .b[1] < 0]}`, `{"a": NaN, "b": [Infinity, -Infinity], "NaN": 1}`,
+			`all tick [{"NaN":1,"a":null,"b":[1.7976931348623157e+308,-1.7976931348623157e+308]},true,true]`},
+		{`{data: [.]}`, `NaN`, `all tick ["NaN"]`},
 		{`{data: [.]}`, `{} x`, `all tick ["{} x"]`},
 		{`{data: [.]}`, ``, `all tick [""]`},
 		{`{data: [$event, $cursor, $memory, env, $ENV], event: "e"}`, ``, `all e ["tick","c0",{},{},{}]`},
@@ -112,6 +117,7 @@ func TestErrors(t *testing.T) {
 		in := start(t, program)
 		if !strings.Contains(want, "ran for") {
 			in.(*interpreter).timeLimit = 1 << 50 // on a busy machine, too, the other limit comes first
+			in.(*interpreter).heapLimit = 1 << 50
 		}
 		if got := interpret(in, "0"); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) {
 			t.Errorf("%s gives %.200s, want an error with %s", program, got, want)
@@ -119,6 +125,30 @@ func TestErrors(t *testing.T) {
 	}
 	if got := interpret(start(t, "empty"), strings.Repeat("[", 65)+strings.Repeat("]", 65)); !strings.Contains(got, "64 deep") {
 		t.Errorf("a deep message gives %s", got)
+	}
+}
+
+func TestDamagedJSONIsNotPassedOver(t *testing.T) {
+	const filter = `(objects | {data: .}), {snapshot: true}, {cursor: "c"}`
+	for _, message := range []string{
+		`{"a":1`, `{"a":nope}`, "{\"a\":1}\n{\"b\":", `[{"a":1},`, `[17,[2.5`, `{'a': 1}`, "\ufeff {", `[NaN,NaNa]`, `{"a":1NaN,"b":NaN}`,
+	} {
+		if got := interpret(start(t, filter), message); got != "error: the message is damaged JSON" {
+			t.Errorf("%s gives %s", message, got)
+		}
+	}
+	for _, text := range []string{`pong`, `[12:00:01] started`, `[2026-01-02] a, b`, `[7] x`, `42["a"]`, `"{\"a\""`, `{heartbeat}`, ``} {
+		if got := interpret(start(t, `objects | {data: .}`), text); got != "" {
+			t.Errorf("%s gives %s", text, got)
+		}
+	}
+	for program, want := range map[string]string{
+		`strings | {data: (. + "}" | fromjson)}`:                `all tick {"a":1}`,
+		`try {data: .a} catch ({gap: true}, {reconnect: true})`: "gap; reconnect",
+	} {
+		if got := interpret(start(t, program), `{"a":1`); got != want {
+			t.Errorf("%s gives %s, want %s", program, got, want)
+		}
 	}
 }
 
@@ -165,6 +195,8 @@ func TestItemsTakesNoOtherOutput(t *testing.T) {
 	}
 }
 
+var beyondJSON = regexp.MustCompile("\ufeff|NaN|Infinity")
+
 // A message has the values that encoding/json finds, and they survive encoding.
 func FuzzValues(f *testing.F) {
 	for _, seed := range []string{`{"a":[1.0,-2e3,true,null],"\u00e9\ud800":"\"\\"}`, `1 2`, `42["a"]`, `{"a" 1}`, `[1,]`, `,1`, `"`, "\x1e{}\n"} {
@@ -172,7 +204,7 @@ func FuzzValues(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, message []byte) {
 		values, err := appendValues(nil, message)
-		if err != nil || !utf8.Valid(message) {
+		if err != nil || !utf8.Valid(message) || !json.Valid(message) && beyondJSON.Match(message) {
 			return
 		}
 		decode := func(text []byte) (v any) {
