@@ -16,6 +16,8 @@ type batch struct {
 	groups []group
 	index  map[string]int // of groups, by topic
 	place  string         // the id to resume from when all are committed
+
+	refreshes bool // its events only repeat values, so they do not show that the origin is alive
 }
 
 type group struct {
@@ -58,7 +60,7 @@ func (p *pull) add(topic string, e sse.Event) {
 // flush commits the batch and moves the cursor after it. After an error the caller must reconnect. The pull remembers
 // what was committed, and skips it when the origin sends it again.
 func (p *pull) flush(ctx context.Context) (err error) {
-	groups, place := p.batch.groups, p.batch.place
+	groups, place, refreshes := p.batch.groups, p.batch.place, p.batch.refreshes
 	if len(groups) == 0 {
 		return nil
 	}
@@ -86,7 +88,9 @@ func (p *pull) flush(ctx context.Context) (err error) {
 		p.partial = p.lastID
 		return err
 	}
-	p.health.committed()
+	if !refreshes {
+		p.health.committed()
+	}
 	p.advance(place)
 	return nil
 }
@@ -159,6 +163,7 @@ func (p *pull) committed(topic string, events []sse.Event, id string) {
 	metrics := p.source.Metrics
 	for i := range events {
 		p.repeats.add(topic, &events[i])
+		p.claim(topic, &events[i])
 	}
 	p.addToSample(topic, events)
 	metrics.events.Add(float64(len(events)))

@@ -65,7 +65,9 @@ func (p *pull) begin(ctx context.Context, resumed bool) error {
 	switch l, s := &p.losses, p.source; {
 	case resumed || s.can.Poll > 0:
 	case l.begun: // nobody knows what the origin has sent in the meantime
-		return p.gap(ctx, p.topic, p.holeHere(gapNoID))
+		err := p.gap(ctx, p.topic, p.holeHere(gapNoID))
+		p.own.allMarked = err == nil
+		return err
 	case s.Index != nil && s.Template == "" && !l.searched:
 		err := p.inheritTopics(ctx)
 		l.searched = err == nil

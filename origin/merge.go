@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"freshet/origin/mergepatch"
 	"freshet/origin/sse"
@@ -47,6 +48,8 @@ type baseTable struct {
 
 	loaded bool // the state has no other keys
 	gapped bool // the pull has seen a gap, and the table has all that came after it
+
+	expiryCheck time.Time // when forgetExpired may read the state again
 }
 
 type base = mergepatch.Base
@@ -130,7 +133,14 @@ func (b *bases) trim() {
 func (p *pull) baseOf(ctx context.Context, topic, key string) (value base, found bool, err error) {
 	b := &p.bases
 	t := b.table(topic)
-	if value, found = t.Get(key); found || t.loaded || t.gapped && p.source.mergesAll() {
+	value, found = t.Get(key)
+	if value.Outdated || !found && t.Judge(key) != mergepatch.Reliable {
+		if err := p.forgetExpired(ctx, topic, t); err != nil {
+			return value, false, err
+		}
+		value, found = t.Get(key)
+	}
+	if found || t.loaded || t.gapped && p.source.mergesAll() {
 		return value, found, nil
 	}
 	if err := p.flush(ctx); err != nil {

@@ -22,8 +22,9 @@ const (
 
 // polls is what a pull remembers between polls.
 type polls struct {
-	previous map[string][]sse.Event // by topic, the items of the last poll
-	restated map[string]time.Time   // by topic, when a state that is still partial was restated
+	previous map[string][]sse.Event  // by topic, the items of the last poll
+	restated map[string]time.Time    // by topic, when a state that is still partial was restated
+	rounds   map[string]refreshRound // by topic
 	searched time.Time
 }
 
@@ -45,6 +46,9 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScop
 	for _, e := range events {
 		if topic := p.address(&e); topic != "" {
 			items[topic] = append(items[topic], e)
+			if !e.Remove { // a removal counts once it is committed
+				p.claim(topic, &e)
+			}
 		} else {
 			p.drop(droppedAddress, foreignTopic(e.Topic))
 		}
@@ -55,6 +59,16 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScop
 		return err
 	}
 	for i, topic := range topics {
+		scope.shared = p.source.SharedKeys && scope.isWhole(topic) && p.shares(ctx, topic)
+		if scope.shared {
+			gapped, err := p.markUnknown(ctx, topic, states[i])
+			if err != nil {
+				return err
+			}
+			if gapped {
+				states[i].Outdated = len(states[i].Events)
+			}
+		}
 		switch list := items[topic]; {
 		case p.source.Transform != nil || p.source.Updates != "":
 			p.reconcileChanges(topic, list, states[i], scope)
@@ -63,18 +77,19 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScop
 		case len(list) > 0 && list[0].Key == "":
 			p.reconcileList(topic, list, states[i])
 		case scope.lossy:
-			p.reconcileKeys(topic, list, states[i])
+			p.reconcileKeys(topic, list, states[i], scope)
 		default:
-			p.reconcileKeys(topic, list, states[i].withoutOutdated(list))
+			p.reconcileKeys(topic, list, states[i].withoutOutdated(list), scope)
 		}
 	}
-	if err := p.flush(ctx); err != nil {
+	if err := p.flushWithRefreshes(ctx, items); err != nil {
 		return err
 	}
 	for _, topic := range topics {
 		if len(items[topic]) == 0 {
 			delete(items, topic)
 			delete(p.polls.restated, topic)
+			delete(p.polls.rounds, topic)
 			delete(p.unread, topic)
 			p.losses.forget(topic)
 		}
@@ -132,7 +147,7 @@ func (p *pull) polledBefore(topic string, items int, state State) map[string]boo
 }
 
 // reconcileKeys publishes the keys that changed, and removes those that vanished.
-func (p *pull) reconcileKeys(topic string, items []sse.Event, state State) {
+func (p *pull) reconcileKeys(topic string, items []sse.Event, state State, scope pollScope) {
 	last := make(map[string]int, len(items)) // of two items with one key, the later one counts
 	for i, e := range items {
 		if before, twice := last[e.Key]; twice && !sameValue(items[before], e) {
@@ -149,11 +164,13 @@ func (p *pull) reconcileKeys(topic string, items []sse.Event, state State) {
 			}
 		}
 	}
-	shared := p.source.SharedKeys
+	shared := scope.shared
 	delete(held, "")
 	for key, e := range held {
 		_, listed := last[key]
-		if _, own := previous[key]; !listed && !own && (p.source.SharedKeys || !p.source.produces(topic, e)) {
+		_, own := previous[key]
+		own = own || p.own.has(topic, key)
+		if !listed && !own && (scope.shared || !p.source.produces(topic, e)) {
 			delete(held, key) // another publisher's
 			shared = true
 		}

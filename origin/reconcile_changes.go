@@ -14,6 +14,7 @@ type pollScope struct {
 	whole  bool            // they are removed, in all topics of the feed
 	topics map[string]bool // overrides whole
 	lossy  bool            // the response has caused a gap, which publishing it again would not mend
+	shared bool            // another feed writes keys of the same form to the current topic
 }
 
 func (s pollScope) isWhole(topic string) bool {
@@ -101,6 +102,6 @@ func (p *pull) reconcileChanges(topic string, items []sse.Event, state State, sc
 		}
 	}
 	if whole {
-		p.reconcileKeys(topic, values, state)
+		p.reconcileKeys(topic, values, state, scope)
 	}
 }

@@ -8,12 +8,15 @@ import (
 	"freshet/origin/sse"
 )
 
+// noItems is the data of an empty snapshot.
+const noItems = "[]"
+
 // emptySnapshot returns events for a snapshot without items, which must still clear the state. With
 // Updates they have no data, and are not published.
 func (p *pull) emptySnapshot(kind string) (events []sse.Event) {
 	var data []byte
 	if p.source.Updates == "" {
-		data = []byte("[]")
+		data = []byte(noItems)
 	}
 	for _, topic := range p.constantTopics() {
 		events = append(events, sse.Event{Topic: topic, Type: kind, Data: data})
@@ -26,6 +29,10 @@ func (p *pull) emptySnapshot(kind string) (events []sse.Event) {
 // before and after, because the topic's owner may drop the snapshot as a repeat.
 func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
 	if err := p.flush(ctx); err != nil {
+		return err
+	}
+	outputs, shared, err := p.applySharedPart(ctx, outputs)
+	if err != nil {
 		return err
 	}
 	listed := map[string]map[uint64]bool{} // a key that only topics.keys displaces is not removed
@@ -42,7 +49,11 @@ func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
 	if err != nil {
 		return err
 	}
+	var displaced []string // the topics that lose another feed's keys
 	for i, topic := range topics {
+		if slices.Contains(shared, topic) && p.hasForeignKeys(topic, before[i]) {
+			displaced = append(displaced, topic)
+		}
 		p.oweRemovals(topic, before[i], listed[topic])
 	}
 	if err := p.saveOwed(ctx); err != nil {
@@ -78,6 +89,9 @@ func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
 	}
 	for _, topic := range topics {
 		p.setOwed(topic, nil) // if keys are left, the snapshot was a repeat
+	}
+	if err := p.gapIn(ctx, displaced, p.holeHere(gapRefused)); err != nil {
+		return err
 	}
 	err = p.saveOwed(ctx)
 	for i := 0; i < len(later) && err == nil; i++ {

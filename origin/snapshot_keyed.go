@@ -22,6 +22,8 @@ type listing struct {
 	withheld bool   // an item is not published
 	witness  string // a key of the state whose item has an id: it shows whether the snapshot was a repeat
 
+	shared bool // another feed writes to the topic
+
 	// From before the snapshot.
 	before map[string]sse.Event
 	owed   []uint64
@@ -38,6 +40,9 @@ func (p *pull) listings(outputs []Output) map[string]*listing {
 		case o.Kind == OutputItem && !o.Event.Control() && listings[topic] != nil:
 			listings[topic].keys[hashKey(o.Event.Key)] = true
 			listings[topic].items++
+			if !o.Event.Remove { // a removal counts once it is committed
+				p.claim(topic, &o.Event)
+			}
 		}
 	}
 	return listings
@@ -57,6 +62,13 @@ func (p *pull) applyKeyedSnapshot(ctx context.Context, outputs []Output) error {
 	}
 	for i, topic := range topics {
 		l := listings[topic]
+		l.shared = p.shares(ctx, topic)
+		if l.shared {
+			if _, err := p.markUnknown(ctx, topic, before[i]); err != nil {
+				return err
+			}
+			before[i] = p.ownPart(topic, before[i])
+		}
 		l.before, l.owed = before[i].values(), p.owed[topic]
 		p.oweRemovals(topic, before[i], l.keys)
 		if before[i].Partial && l.items <= before[i].MaxKeys {
@@ -104,7 +116,7 @@ func (p *pull) commitListed(ctx context.Context, outputs []Output, listings map[
 		if !l.withheld {
 			p.bases.restate(topic, l.keys)
 		}
-		if g, ok := p.batch.index[topic]; ok && len(p.batch.groups[g].events) == l.items {
+		if g, ok := p.batch.index[topic]; ok && !l.shared && len(p.batch.groups[g].events) == l.items {
 			p.batch.restate(topic, Restatement{Keys: l.items})
 		}
 	}
@@ -136,7 +148,7 @@ func (p *pull) removeUnlisted(ctx context.Context, listings map[string]*listing)
 				p.add(topic, removal(l.before[key]))
 			}
 		}
-		if l.items == 0 && p.batch.has(topic) {
+		if l.items == 0 && !l.shared && p.batch.has(topic) {
 			p.batch.restate(topic, Restatement{Empty: true})
 		}
 		// The snapshot may be a repeat that has not been recognised. What follows it must then be published again.

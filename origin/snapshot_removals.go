@@ -31,11 +31,13 @@ const (
 	anyTopic         = "" // in Removals: there were more than maxSavedRemovals
 )
 
-// pendingRemovals is what a pull knows of unfinished snapshots.
+// pendingRemovals is what a pull knows of unfinished snapshots, and of the keys that one may remove.
 type pendingRemovals struct {
 	journal Journal // nil = none
 	owed    Removals
 	unsaved bool // owed may differ from the journal
+
+	own ownKeys
 }
 
 // hashKey is part of the stored format.

@@ -98,8 +98,8 @@ type Source struct {
 	Skip []string
 	// Snapshot is the type of the events that replace all before them. It needs a Store.
 	Snapshot string
-	// SharedKeys says that another feed writes keys of the same form to the same topics. A poll then
-	// removes only keys that this pull has published.
+	// SharedKeys says that another feed writes keys of the same form to the same topics. A poll or a
+	// snapshot then removes only keys that this pull has published.
 	SharedKeys bool
 
 	// Redirects lists other hosts to which redirects are followed, without Header: HOST, HOST:PORT or

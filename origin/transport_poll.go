@@ -80,6 +80,10 @@ func (p *poller) fetch(ctx context.Context) error {
 	body, header, err := p.get(ctx, "", p.request.MaxMessage)
 	if status, ok := errors.AsType[*StatusError](err); ok && (status.Status == http.StatusNotModified || status.Status == http.StatusNoContent) {
 		p.postpone(status.after)
+		isSameBody := status.Status == http.StatusNotModified && p.tag != "" && p.tagged == p.request.URL
+		if !isSameBody && p.request.listsChanges() { // repeating them would revive keys that have expired
+			p.response, p.tag = nil, ""
+		}
 		return nil
 	}
 	switch p.size = len(body); {
@@ -95,6 +99,9 @@ func (p *poller) fetch(ctx context.Context) error {
 	p.response, p.tag, p.tagged = []sse.Event{{Data: body}}, header.Get("ETag"), p.request.URL
 	return nil
 }
+
+// listsChanges reports whether a poll's response may have only what has changed.
+func (r Request) listsChanges() bool { return r.pull != nil && r.pull.source.Updates != "" }
 
 func trimBody(body []byte) []byte { return bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff"))) }
 

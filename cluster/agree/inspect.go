@@ -1,6 +1,8 @@
 package agree
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"freshet/ringbuf"
@@ -20,6 +22,7 @@ type Inspection struct {
 	Ended  time.Time     // zero = it has not
 	Erased bool
 	Route  func(Place) Route
+	Feeds  []string // that have written to the log, in no order
 
 	// Origins has, by sequence, where each event of a lost branch was first committed.
 	Origins map[uint64]Position
@@ -33,6 +36,7 @@ func (r *Relay) Inspect(name string) (in Inspection) {
 	}
 	l := t.log
 	in = Inspection{Ring: l.visibleRing(), Head: l.visible, Erased: l.ended.Erased(), Route: l.router().route}
+	in.Feeds = slices.Collect(maps.Keys(l.marks))
 	if l.ended != 0 && l.visible == l.head() {
 		in.Ended = l.ended.time()
 	}

@@ -123,14 +123,19 @@ func (c *configured) template(topic string) *origin.Source {
 	return nil
 }
 
-// polls reports whether a poll can have events of the topic.
+// polls reports whether a poll that lists its whole state each time can have events of the topic. It
+// removes its keys itself, so they must not expire.
 func (c *configured) polls(topic string) bool {
+	listsAll := func(s *origin.Source) bool {
+		feed := c.settings[s].feed
+		return feed.Poll > 0 && feed.Updates == ""
+	}
 	for _, s := range c.steady {
-		if c.settings[s].feed.Poll > 0 && brings(s, topic) {
+		if listsAll(s) && brings(s, topic) {
 			return true
 		}
 	}
-	return c.settings[c.template(topic)].feed.Poll > 0
+	return listsAll(c.template(topic))
 }
 
 // brings reports whether the source of a steady feed can have events of the topic.

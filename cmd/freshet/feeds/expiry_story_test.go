@@ -22,3 +22,54 @@ func TestPolledKeysDoNotExpire(t *testing.T) {
 		s.WantState("m/1")
 	})
 }
+
+// ExpireKeys gives all topics a key_ttl.
+func (s *stage) ExpireKeys(ttl time.Duration) {
+	s.relay.Topics().Retain(&ringbuf.Rules{Default: ringbuf.Rule{Limits: s.node.Limits, KeyTTL: ttl}}, 0)
+}
+
+func TestKeysOfAPollWithUpdatesExpire(t *testing.T) {
+	play(t, `feeds: [{url: "http://o/", poll: 1s, topic: t, event_key: "{k}", updates: replace}]`, func(s *stage) {
+		s.ExpireKeys(time.Minute)
+		s.Poll(`[{"k":"gone"},{"k":"parked"}]`)
+		for range 90 {
+			s.Poll(`[{"k":"parked"}]`)
+		}
+		s.WantState("t", `{"k":"parked"}`)
+		if events := s.Counted("events_total"); events > 20 {
+			t.Errorf("an unchanged item was published %v times", events)
+		}
+		for range 70 { // no change, which is not the last one again
+			s.origin.WantRequest("").Status(204)
+		}
+		s.WantState("t")
+	})
+}
+
+func TestRefreshedKeysDoNotHideAFrozenProvider(t *testing.T) {
+	play(t, `feeds: [{url: "http://o/", poll: 1s, topic: t, event_key: "{k}", updates: replace, event_timeout: 10s}]`, func(s *stage) {
+		s.ExpireKeys(time.Minute)
+		l := s.Listen("t", "")
+		for range 30 {
+			s.Poll(`[{"k":1}]`)
+		}
+		l.WantSources("down")
+	})
+}
+
+func TestWithheldKeysReturnWhenTheyHaveExpired(t *testing.T) {
+	play(t, verbatim("topic: t"), func(s *stage) {
+		s.ExpireKeys(30 * time.Second)
+		s.origin.WantRequest("").Open().Data(list(patch("a", `{"name":"a"}`))).Cut()
+		p := s.origin.WantRequest("").Open()
+		patches := list(patch("a", `{"a":1}`), patch("b", `{"b":1}`))
+		for range 2 {
+			time.Sleep(10 * time.Second)
+			p.Data(patches)
+			s.WantState("t", "partial", `{"name":"a"}`)
+		}
+		time.Sleep(11 * time.Second)
+		p.Data(patches)
+		s.WantState("t", `{"a":1}`, `{"b":1}`)
+	})
+}

@@ -1,0 +1,147 @@
+package origin
+
+import (
+	"context"
+	"slices"
+
+	"freshet/origin/sse"
+)
+
+// Several feeds may write to one topic, typically because a provider limits the symbols of a connection.
+// A feed's snapshot or poll is then the whole state only of its own keys: those that its Mapper could
+// have produced, or with Source.SharedKeys, those that the pull has published or listed.
+//
+// A successor does not know the keys of its predecessor, so it cannot remove one that has vanished
+// meanwhile. A gap marks all keys as outdated instead, until their feeds publish them again.
+
+// A sharingIndex is an Index that knows whether another feed writes to a topic.
+type sharingIndex interface {
+	Shares(ctx context.Context, topic string) bool
+}
+
+// maxOwnKeys bounds ownKeys to about 40 MB.
+const maxOwnKeys = 1_000_000
+
+// ownKeys is what a pull with Source.SharedKeys knows about its keys.
+type ownKeys struct {
+	keys       map[ownKey]bool
+	overflowed bool // keys were forgotten
+
+	// The feed's keys that the pull does not know precede a gap: in all topics, or in these.
+	allMarked bool
+	marked    map[string]bool
+}
+
+// An ownKey is the hashes of a topic and a key.
+type ownKey [2]uint64
+
+func (o *ownKeys) has(topic, key string) bool { return o.keys[ownKey{hashKey(topic), hashKey(key)}] }
+
+// claim is called with an item that the feed has published or listed.
+func (p *pull) claim(topic string, e *sse.Event) {
+	if !p.source.SharedKeys || e.Key == "" {
+		return
+	}
+	if len(p.own.keys) == maxOwnKeys {
+		p.own = ownKeys{overflowed: true}
+	}
+	if p.own.keys == nil {
+		p.own.keys = map[ownKey]bool{}
+	}
+	key := ownKey{hashKey(topic), hashKey(e.Key)}
+	if e.Remove {
+		delete(p.own.keys, key)
+	} else {
+		p.own.keys[key] = true
+	}
+}
+
+// shares reports whether another feed writes to a topic.
+func (p *pull) shares(ctx context.Context, topic string) bool {
+	if index, ok := p.source.Index.(sharingIndex); ok {
+		return index.Shares(ctx, topic)
+	}
+	return p.source.SharedKeys
+}
+
+// isForeign reports whether a value in a shared topic may be another feed's.
+func (p *pull) isForeign(topic string, e sse.Event) bool {
+	if p.source.SharedKeys {
+		return !p.own.has(topic, e.Key)
+	}
+	return !p.source.produces(topic, e)
+}
+
+// ownPart returns the values of a shared topic that are the feed's.
+func (p *pull) ownPart(topic string, state State) State {
+	var own []sse.Event
+	for _, e := range state.values() {
+		_, owed := slices.BinarySearch(p.owed[topic], hashKey(e.Key)) // by an unfinished snapshot
+		if owed || !p.isForeign(topic, e) {
+			own = append(own, e)
+		}
+	}
+	state.Events, state.Outdated = own, 0
+	return state
+}
+
+// markUnknown commits a gap if a shared topic may have current values of the feed that the pull does
+// not know. Call it before a snapshot, whose items are claimed.
+func (p *pull) markUnknown(ctx context.Context, topic string, state State) (gapped bool, err error) {
+	o := &p.own
+	mayHaveUnknown := p.source.SharedKeys && (p.losses.inherited || o.overflowed)
+	if !mayHaveUnknown || o.allMarked || o.marked[topic] {
+		return false, nil
+	}
+	current := State{Events: state.Events[state.Outdated:]}.values()
+	for key := range current {
+		gapped = gapped || key != "" && !o.has(topic, key)
+	}
+	if gapped {
+		delete(p.losses.gapped, topic) // other feeds have written since
+		if err := p.gap(ctx, topic, p.holeHere(gapRestart)); err != nil {
+			return false, err
+		}
+	}
+	if o.marked == nil || len(o.marked) == maxNamed {
+		o.marked = map[string]bool{}
+	}
+	o.marked[topic] = true
+	return gapped, nil
+}
+
+// applySharedPart applies the snapshots of shared topics key by key, since they must not replace the
+// state. It returns the message's other outputs, and the shared topics whose items lack keys.
+func (p *pull) applySharedPart(ctx context.Context, outputs []Output) (rest []Output, unkeyed []string, err error) {
+	byKey := map[string]bool{}
+	for i := range outputs {
+		o := &outputs[i]
+		topic := p.address(&o.Event)
+		switch {
+		case o.Kind == OutputSnapshot && topic != "" && p.shares(ctx, topic):
+			byKey[topic] = true
+		case o.Kind == OutputItem && byKey[topic] && o.Event.Key == "" && string(o.Event.Data) != noItems:
+			delete(byKey, topic)
+			unkeyed = append(unkeyed, topic)
+		}
+	}
+	if len(byKey) == 0 {
+		return outputs, unkeyed, nil
+	}
+	var part []Output
+	for _, o := range outputs {
+		if (o.Kind == OutputSnapshot || o.Kind == OutputItem) && byKey[p.address(&o.Event)] {
+			part = append(part, o)
+		} else {
+			rest = append(rest, o)
+		}
+	}
+	return rest, unkeyed, p.applyKeyedSnapshot(ctx, part)
+}
+
+// hasForeignKeys reports whether the state of a shared topic may have another feed's keys.
+func (p *pull) hasForeignKeys(topic string, state State) bool {
+	return slices.ContainsFunc(state.Events, func(e sse.Event) bool {
+		return e.Key != "" && !e.Remove && p.isForeign(topic, e)
+	})
+}
