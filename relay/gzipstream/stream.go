@@ -32,6 +32,9 @@ func (s *Stream) setCommon(n int) { s.store(s.load()&noSum | uint16(min(n, maxCo
 func (s *Stream) hasSum() bool    { return s.load()&noSum == 0 }
 func (s *Stream) loseSum()        { s.store(s.load() | noSum) }
 
+// HasSum reports whether the sum of the text is known, and after End whether the trailer was sent.
+func (s *Stream) HasSum() bool { return s.hasSum() }
+
 // header is the header of a gzip stream without name or time (RFC 1952, section 2.3).
 var header = []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff}
 
@@ -158,6 +161,7 @@ func (s *Stream) End(dst []byte, sum *ringbuf.Sum, r *ringbuf.Ring, c ringbuf.Cu
 	}
 	at, ok := r.SumAt(c, int(s.heartbeats))
 	if !ok {
+		s.loseSum()
 		return dst
 	}
 	crc, size := sum.Total(at)

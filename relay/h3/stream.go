@@ -227,10 +227,14 @@ func appendData(dst, p []byte) []byte {
 	return append(dst, p...)
 }
 
-// finish ends the stream after everything that was sent.
+// finish ends the stream after everything that was sent, or resets it if its body is incomplete.
 func (s *stream) finish() {
 	s.unhook()
-	_ = s.quic.Close()
+	if push.WantsAbort(s.body) {
+		s.quic.CancelWrite(quic.StreamErrorCode(http3.ErrCodeInternalError))
+	} else {
+		_ = s.quic.Close()
+	}
 	if push.WantsReconnect(s.body) {
 		s.conn.closeSoon()
 	}

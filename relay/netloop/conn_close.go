@@ -1,8 +1,12 @@
 package netloop
 
 import (
+	"errors"
+
 	"golang.org/x/net/http2"
 )
+
+var errBrokenOff = errors.New("netloop: the response is incomplete")
 
 // finish closes the connection gracefully. It sends the rest, GOAWAY and FIN, and waits for the client's FIN: a socket that is closed with
 // unread bytes sends a reset, which can overtake what was sent. Open streams end with the cause.
@@ -69,6 +73,14 @@ func (c *conn) abort(cause error) {
 	l.conns.remove(c)
 	l.connections.Add(-1)
 	c.engine.admission.remove(c)
+}
+
+// reset is abort with a TCP reset instead of FIN.
+func (c *conn) reset() {
+	if s, ok := c.socket.(interface{ resetOnClose() }); ok {
+		s.resetOnClose()
+	}
+	c.abort(errBrokenOff)
 }
 
 // goAwayIfAsked is goAway, but not before the first request: a client that gets no answer at all would connect again and again.

@@ -1,6 +1,10 @@
 package netloop
 
-import "freshet/relay/push"
+import (
+	"golang.org/x/net/http2"
+
+	"freshet/relay/push"
+)
 
 const (
 	turnBytes = 64 << 10 // sent on one connection in one turn
@@ -28,6 +32,8 @@ func (c *conn) serve(more bool) {
 	}
 	switch {
 	case c.phase == closed:
+	case c.cause == errBrokenOff:
+		c.reset()
 	case c.http2 == nil && c.only == nil || c.http2 != nil && c.http2.Done():
 		c.finish(nil)
 	case len(c.unsent) > 0: // flush or the batch comes back
@@ -159,9 +165,13 @@ func (c *conn) pull(s *stream, out []byte) []byte {
 			}
 			l.count.Heartbeats++
 		}
-		out = s.appendData(out, p, end)
+		aborts := end && push.WantsAbort(s.body)
+		out = s.appendData(out, p, end && !aborts)
 		s.since = l.tick
 		l.count.Frames++
+		if aborts {
+			c.breakOff(s)
+		}
 		if end {
 			reconnect := c.http2 != nil && push.WantsReconnect(s.body)
 			if c.drop(s, nil); reconnect {
@@ -170,6 +180,17 @@ func (c *conn) pull(s *stream, out []byte) []byte {
 			return out
 		}
 		budget -= len(p)
+	}
+}
+
+// breakOff makes the client see that the response of s is incomplete. With chunks, the lack of the last
+// one says so.
+func (c *conn) breakOff(s *stream) {
+	switch {
+	case s.h2 != nil:
+		s.h2.Reset(http2.ErrCodeInternal)
+	case s.flags&chunked == 0:
+		c.cause = errBrokenOff // FIN would be its regular end
 	}
 }
 

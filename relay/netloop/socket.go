@@ -152,6 +152,12 @@ func (s *goSocket) shut() error {
 	return nil
 }
 
+func (s *goSocket) resetOnClose() {
+	if tcp, ok := s.net.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0)
+	}
+}
+
 func (s *goSocket) close() error {
 	s.mu.Lock()
 	s.closed = true

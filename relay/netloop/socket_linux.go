@@ -73,6 +73,10 @@ func direct(call uintptr, fd int, p []byte) (int, error) {
 func (s *fdSocket) closeWrite() error { return unix.Shutdown(s.fd, unix.SHUT_WR) }
 func (s *fdSocket) close() error      { return unix.Close(s.fd) }
 
+func (s *fdSocket) resetOnClose() {
+	_ = unix.SetsockoptLinger(s.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+}
+
 // setSocketOptions limits how many unsent bytes the kernel keeps, and how long sent ones may stay unacknowledged before it closes the
 // connection (RFC 5482). A socket that is not TCP works without.
 func setSocketOptions(nc net.Conn, unsent int, unacknowledged time.Duration) {

@@ -99,10 +99,21 @@ func (b *Blocking) Take(w http.ResponseWriter, r *http.Request, body Body, fanou
 			}
 		}
 		if err != nil || end {
+			aborts := WantsAbort(body)
 			body.Close(err)
+			if aborts {
+				abort(out)
+			}
 			return nil
 		}
 	}
+}
+
+// abort makes the server's next write fail, so that it cannot complete the response. Unlike a panic with
+// http.ErrAbortHandler, that lets the handler finish.
+func abort(out transport) {
+	_ = out.Flush()
+	_ = out.SetWriteDeadline(time.Unix(1, 0))
 }
 
 // Postpone has the answer wait in its handler.

@@ -23,6 +23,13 @@ func WantsReconnect(b Body) bool {
 	return ok && w.WantsReconnect()
 }
 
+// WantsAbort reports whether a body that has ended is incomplete. The engine then ends the response as a
+// broken connection would, so that no cache stores it. The client may miss the last bytes.
+func WantsAbort(b Body) bool {
+	w, ok := b.(interface{ WantsAbort() bool })
+	return ok && w.WantsAbort()
+}
+
 // Reasons that Body.Close is given.
 var (
 	ErrGone     = errors.New("the client closed the connection or the stream")

@@ -12,6 +12,9 @@ type Wrapper struct{ Body }
 // WantsReconnect forwards [WantsReconnect].
 func (w Wrapper) WantsReconnect() bool { return WantsReconnect(w.Body) }
 
+// WantsAbort forwards [WantsAbort].
+func (w Wrapper) WantsAbort() bool { return WantsAbort(w.Body) }
+
 // WakeFilter returns the keys that wake the body; nil = every event.
 func (w Wrapper) WakeFilter() *fanout.Filter { return fanout.FilterOf(w.Body) }
 
