@@ -81,6 +81,9 @@ type Config struct {
 	// Origins are the origins of other sites whose pages can subscribe, such as "https://example.com". These pages can
 	// send credentials. "*" stands for all pages, without credentials. nil = {"*"}, empty = none.
 	Origins []string
+	// CDNVary says that the caches before the relay obey all of Vary. Then they may also store segments that
+	// depend on Last-Event-ID or Origin.
+	CDNVary bool
 
 	Heartbeat time.Duration // after so long without an event, a stream gets a comment line; 0 = 15 s
 	Stall     time.Duration // if a subscriber takes no byte for so long, its stream is closed; 0 = 30 s

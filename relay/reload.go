@@ -14,13 +14,14 @@ type policy struct {
 	logAuthenticated bool
 	adminToken       string
 	memory           int // Limits.Memory
+	cdnVary          bool
 }
 
 func newPolicy(c *Config) *policy {
-	return &policy{newSharing(c), c.Compress.Except, c.LogRequests, c.LogAuthenticated, c.AdminToken, c.Limits.Memory}
+	return &policy{newSharing(c), c.Compress.Except, c.LogRequests, c.LogAuthenticated, c.AdminToken, c.Limits.Memory, c.CDNVary}
 }
 
-// Reload applies some settings of another Config: Access, AdminToken, Origins, Compress.Except, LogRequests,
+// Reload applies some settings of another Config: Access, AdminToken, Origins, CDNVary, Compress.Except, LogRequests,
 // LogAuthenticated, and of Limits Connections, Subscribers, Publishes and AddressShare. Streams continue, unless what admitted them no longer holds.
 // If Topics.Rules is set, it applies them and Limits.Memory, too.
 // After an error nothing has changed. Calls must not overlap.

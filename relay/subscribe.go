@@ -23,7 +23,9 @@ func (r *Relay) subscribe(e push.Engine, w http.ResponseWriter, req *http.Reques
 		a.refuse(rejected(problem))
 		return
 	}
-	a.wanted.Client = clients.ParseAddr(req.RemoteAddr)
+	if client := clients.ParseAddr(req.RemoteAddr); !a.isFromCache(client) {
+		a.wanted.Client = client
+	}
 	a.wanted.Filters, a.wanted.LargeFilters = r.admission.filters, r.admission.largeFilters
 	if !isOperator(req) {
 		a.wanted.Meter = r.admission.meter
@@ -81,8 +83,10 @@ func (a *arrival) beginStream() *refusal {
 		stream = sub.ReplicateWithin(a.holder, backlogOf(a.request))
 		a.mirrorHeaders()
 	} else {
+		a.format.Gzip = a.format.Gzip && sub.CanCompleteGzip()
 		stream = sub.SSE(a.holder, a.format.SSEOptions)
 		a.format.streamHeaders(a.w.Header())
+		a.segmentHeaders(sub.SegmentLifetime())
 	}
 	a.subscription, a.counted = nil, 0 // the stream gives them back
 	if sub.IsPartial() && parts[0].From.Quiet {
@@ -117,10 +121,7 @@ func (a *arrival) countJoin(sub *topic.Subscription) {
 
 // streamHeaders sets the headers of a stream. Caches must not keep it, and proxies must not change it or wait for more of it.
 func (f *format) streamHeaders(h http.Header) {
-	values := []string{"text/event-stream", "no-store, no-transform", "no"} // one allocation
-	if f.charset {
-		values[0] = "text/event-stream; charset=utf-8"
-	}
+	values := []string{streamType(f.charset), "no-store, no-transform", "no"} // one allocation
 	h["Content-Type"], h["Cache-Control"], h["X-Accel-Buffering"] = values[0:1:1], values[1:2:2], values[2:]
 	addVary(h, "Accept-Encoding")
 	if f.Gzip {

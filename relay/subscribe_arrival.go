@@ -165,7 +165,11 @@ func (a *arrival) isThrottled() bool {
 	default:
 		a.throttle.Reset(delay)
 	}
-	if time.Since(a.throttled)+delay > throttleTimeout {
+	timeout := throttleTimeout
+	if a.format.segment != nil && !a.isPersonal() {
+		timeout = segmentThrottleTimeout
+	}
+	if time.Since(a.throttled)+delay > timeout {
 		a.refusal = deferred(a.relay.tooCostly())
 	}
 	return true
@@ -212,8 +216,12 @@ func (a *arrival) applyLimits() *refusal {
 
 // count counts the arrival as a subscriber of each topic, unless a limit is reached.
 func (a *arrival) count() *refusal {
+	remote := a.request.RemoteAddr
+	if !a.wanted.Client.IsValid() {
+		remote = "" // see isFromCache
+	}
 	for ; a.counted < len(a.wanted.Parts); a.counted++ {
-		holder, over := a.relay.admission.subscriber(a.request.RemoteAddr)
+		holder, over := a.relay.admission.subscriber(remote)
 		if over != "" {
 			return deferred(a.relay.tooManySubscribers(over))
 		}

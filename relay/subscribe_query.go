@@ -17,12 +17,13 @@ import (
 
 // A format says in which form a client wants its response.
 type format struct {
-	topic.SSEOptions              // Gzip applies to a page, too
-	page             *pageRequest // nil = a stream
-	eventSource      bool         // its Accept names text/event-stream, as that of an EventSource does
-	charset          bool         // Content-Type names the charset
-	route            bool         // a mirror asks only where its id leads
-	lastID           string       // "" = none
+	topic.SSEOptions                 // Gzip applies to a page, too
+	page             *pageRequest    // nil = a stream
+	segment          *segmentRequest // nil = the stream is not cut
+	eventSource      bool            // its Accept names text/event-stream, as that of an EventSource does
+	charset          bool            // Content-Type names the charset
+	route            bool            // a mirror asks only where its id leads
+	lastID           string          // "" = none
 }
 
 // parseSubscription returns what a GET asks for. The results keep no part of the request in memory.
@@ -65,7 +66,8 @@ func (r *Relay) parseSubscription(req *http.Request, query url.Values) (wanted t
 	f.Bare = query.Get("control") == "bare"
 	f.eventSource = f.page == nil && accepts(req.Header, "text/event-stream")
 	f.charset = needsCharset(req.Header, query)
-	return wanted, f, nil
+	problem = parseSegment(req, query, &wanted, &f)
+	return wanted, f, problem
 }
 
 // needsCharset reports whether a stream's Content-Type should name UTF-8. Some clients compare the

@@ -51,6 +51,7 @@ func (a *arrival) refuse(f *refusal) {
 	case refusalRetry:
 		r.metrics.joined(joinedOverload)
 		if f.problem.after = r.retryTurnedAway(); a.format.eventSource {
+			a.markRefusedSegment(f.problem.after)
 			shortStream(sse.AppendRetry(nil, f.problem.after))
 		} else if !a.refuseBrowser(f.problem) {
 			f.problem.write(w)
@@ -67,6 +68,7 @@ func (a *arrival) refuse(f *refusal) {
 		w.WriteHeader(http.StatusNoContent)
 	case refusalHead:
 		a.format.streamHeaders(w.Header())
+		a.segmentHeaders(a.wanted.Segment)
 		w.WriteHeader(http.StatusOK)
 	}
 }

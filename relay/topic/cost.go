@@ -48,7 +48,7 @@ func (s *selector) takeCost() time.Duration {
 // request must not proceed while its client is in debt.
 func (req *Request) MayCostExtra() bool {
 	for i := range req.Parts {
-		if req.Parts[i].From.digest != 0 {
+		if req.Parts[i].From.digest.withoutBoundary() != 0 {
 			return true
 		}
 	}

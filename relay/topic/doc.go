@@ -14,7 +14,8 @@
 //
 // A [Stream] is a state machine without I/O, which one goroutine at a time calls. It ends by itself
 // when it is next pulled: because its topics have ended or the relay drains (departure), or because
-// its login has ended. After a partition it finds its place in the surviving log (revision, catchup).
+// its login has ended, or because it is a segment and has reached its boundary. After a partition it
+// finds its place in the surviving log (revision, catchup).
 // A plain SSE stream sends runs of the ring's bytes, or their shared gzip form, without a copy, and
 // shrinks to a [Subscriber] of 48 bytes while it does.
 //

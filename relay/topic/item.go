@@ -46,6 +46,7 @@ const (
 	EndingRebalance        // the client is sent to another relay
 	EndingLogin            // the login has expired or was revoked
 	EndingLoss             // events are gone, and the client cannot be sent a gap
+	endingSegment          // the segment is complete; only the SSE encoder sees it
 )
 
 // An Encoder gives a stream its wire format.

@@ -17,12 +17,16 @@ type merge struct {
 	mark    limitMark
 	payer   payer
 	usage   *Usage
+	segment *segment // nil = the stream is not cut into segments
 }
 
 // read fills the batch until it is full or all readers are idle.
 func (m *merge) read(b *batch) readResult {
 	open, costly := false, false
 	var cost time.Duration
+	if m.segment != nil {
+		m.segment.observe(time.Now())
+	}
 	for range m.readers {
 		r := &m.readers[m.turn]
 		b.index = m.turn
@@ -54,6 +58,8 @@ func (m *merge) read(b *batch) readResult {
 	}
 	if m.costly = costly; !open {
 		m.ending = EndingTopic
+	} else if m.segment != nil && !costly {
+		return m.endSegment(b)
 	}
 	return readIdle
 }

@@ -19,10 +19,11 @@ const (
 	leftRebalanced leftReason = "rebalanced" // the client was sent to relays with fewer streams
 	leftLogin      leftReason = "login"      // its login ended
 	leftStopped    leftReason = "stopped"    // the relay stopped before the client was sent away
+	leftSegment    leftReason = "segment"    // it was a segment, and is complete
 	leftTorn       leftReason = "torn"       // a large event was evicted before all of it was sent
 )
 
-var leftBy = [...]leftReason{EndingTopic: leftEnded, EndingDrain: leftDrained, EndingRebalance: leftRebalanced, EndingLogin: leftLogin, EndingLoss: leftTorn}
+var leftBy = [...]leftReason{EndingTopic: leftEnded, EndingDrain: leftDrained, EndingRebalance: leftRebalanced, EndingLogin: leftLogin, EndingLoss: leftTorn, endingSegment: leftSegment}
 
 type metrics struct {
 	events, eventBytes prometheus.Counter
@@ -74,7 +75,7 @@ func newMetrics(s *Set) *metrics {
 	m.events = register.NewCounter(prometheus.CounterOpts{Name: "freshet_relay_events_total", Help: "Events committed to this relay's topics."})
 	m.eventBytes = register.NewCounter(prometheus.CounterOpts{Name: "freshet_relay_event_bytes_total", Help: "Bytes of the events committed, as they are sent."})
 	m.lefts = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_streams_ended_total", Help: "Streams that ended, by cause."}, []string{"cause"})
-	for _, why := range []leftReason{leftGone, leftStalled, leftEnded, leftDrained, leftRebalanced, leftLogin, leftStopped, leftTorn} {
+	for _, why := range []leftReason{leftGone, leftStalled, leftEnded, leftDrained, leftRebalanced, leftLogin, leftStopped, leftSegment, leftTorn} {
 		m.lefts.WithLabelValues(string(why)) // at zero
 	}
 	m.gaps = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_gaps_total", Help: "Gaps: those that one subscriber got, and those of an origin, counted once for the topic."}, []string{"reason"})

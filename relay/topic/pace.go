@@ -20,11 +20,13 @@ import (
 // interval, such a pace beats as soon as the log grows, and selects every event.
 type pace struct {
 	// static after construction
-	topic  *topic
-	every  time.Duration
-	differ *differ // nil = no deltas
+	topic   *topic
+	every   time.Duration
+	differ  *differ // nil = no deltas
+	aligned bool    // it is for segments; see untilBeat
 
 	selection atomic.Pointer[selection] // nil = no beat yet; written under selecting
+	closing   atomic.Pointer[selection] // see selectionAt
 	selecting sync.Mutex                // beats overlap if the process is paused in one
 
 	// guarded by audience.mu
@@ -52,25 +54,31 @@ type selected struct {
 }
 
 // pace returns the topic's pace with that interval; nil = none is needed.
-func (t *topic) pace(every time.Duration, deltas bool) *pace {
+func (t *topic) pace(every time.Duration, deltas bool) *pace { return t.paceOf(every, deltas, false) }
+
+func (t *topic) paceOf(every time.Duration, deltas, aligned bool) *pace {
 	if every == 0 && !deltas {
 		return nil
 	}
 	a := &t.audience
 	a.mu.Lock()
 	for _, p := range a.paces {
-		if p.every == every && (p.differ != nil) == deltas {
+		if p.every == every && (p.differ != nil) == deltas && p.aligned == aligned {
 			a.mu.Unlock()
 			return p
 		}
 	}
-	p := &pace{topic: t, every: every, scheduled: true}
+	p := &pace{topic: t, every: every, aligned: aligned, scheduled: true}
 	if deltas {
 		p.differ = &differ{memory: &t.set.deltas, conflates: every > 0}
 	}
 	a.paces = append(a.paces, p)
 	a.mu.Unlock()
-	p.beat()
+	if aligned {
+		p.startAligned()
+	} else {
+		p.beat()
+	}
 	return p
 }
 
@@ -81,7 +89,7 @@ func (p *pace) schedule() {
 	}
 	if !p.scheduled && p.every > 0 {
 		p.scheduled = true
-		time.AfterFunc(time.Until(p.last.Add(p.every)), p.beat)
+		time.AfterFunc(p.untilBeat(), p.beat)
 	}
 }
 

@@ -199,7 +199,7 @@ func (p *Pending) Finish() error {
 	case b.catchup != nil || b.archive != nil || p.from.wantsState():
 	case b.gap == "":
 		b.cursor = p.skipOthers(b.log.ring, b.cursor)
-	case p.from.digest != 0:
+	case p.from.digest.withoutBoundary() != 0:
 		p.visited += b.findDigest(p.from)
 	}
 	// An empty log is dropped when its last subscriber leaves. If Join raced with that, it reopens the log.

@@ -18,10 +18,11 @@ type reader struct {
 	replica *replicaProgress // nil = the client is no mirror
 	bases   *clientBases     // nil = the client wants no deltas
 
-	live    bool // it has reached the head once, so all later events are new
-	limited bool // its filter is a Limit, so it must learn nothing about other keys
-	unread  unread
-	ending  Ending
+	live     bool // it has reached the head once, so all later events are new
+	limited  bool // its filter is a Limit, so it must learn nothing about other keys
+	knowsCut bool // its last read of the log was bounded by the end of its segment
+	unread   unread
+	ending   Ending
 }
 
 // A backlog is what a client is owed apart from the log at its cursor. Nil fields are not owed.
@@ -107,7 +108,7 @@ func (r *reader) isStale() bool { return r.sub.topic.log.Load().number != r.sub.
 // readLog offers the selected events at the cursor.
 func (r *reader) readLog(b *batch) readResult {
 	s := r.sub
-	upTo, beat, deltas := r.horizon(r.ring)
+	upTo, beat, deltas := r.horizonWithin(b.merge.segment)
 	r.bases.forgetAfterJump(r)
 	if r.catchup != nil { // a later route can still say that the client has seen a newer event
 		upTo = ringbuf.CursorAfter(min(upTo.Seq(), s.topic.visible.Load()))
@@ -234,6 +235,7 @@ func (r *reader) readEnd(b *batch) readResult {
 		}
 		r.ending = EndingTopic
 	case b.page != nil || !t.set.drain.includes(s.rank):
+	case b.merge.segment.outlastsDrain(t.set):
 	case t.set.drain.reached.Load()&everybody == 0:
 		r.ending = EndingRebalance
 	default:

@@ -27,12 +27,14 @@ func unknownPlace(at ringbuf.Cursor) string { return ringbuf.Position{Seq: max(1
 // and relays that know no digests ignore it. 0 = none.
 type idDigest uint64
 
+// digestBits make eight digits in base 36. The bits above are for a segment's boundary.
+const digestBits = 41
+
 func digestOf(id []byte) idDigest {
 	h := fnv.New64a()
 	h.Write(id)
-	const bits = 41 // eight digits in base 36
 	sum := h.Sum64()
-	return max(1, idDigest((sum^sum>>bits)&(1<<bits-1)))
+	return max(1, idDigest((sum^sum>>digestBits)&(1<<digestBits-1)))
 }
 
 // at returns the id of the event at a position; zero = the event is in the archive.

@@ -66,12 +66,14 @@ type Set struct {
 	copies  budget // see Subscriber.sendPart
 	deltas  budget // see differ
 
-	archives   archives
-	sources    sources
-	drain      departure       // of all subscribers
-	running    context.Context // ends with Run
-	stop       context.CancelFunc
-	background sync.WaitGroup // goroutines
+	archives      archives
+	sources       sources
+	alarms        segmentAlarms
+	drainDeadline atomic.Pointer[time.Time] // nil = Drain was not called
+	drain         departure                 // of all subscribers
+	running       context.Context           // ends with Run
+	stop          context.CancelFunc
+	background    sync.WaitGroup // goroutines
 }
 
 const shardCount = 64
@@ -131,8 +133,10 @@ func (s *Set) Run(ctx context.Context) {
 }
 
 // Drain ends all streams, one after the other. It takes a millisecond for each subscriber, but at most most, and
-// returns after the last one was woken.
+// returns after the last one was woken. A segment that ends within most is left to end by itself.
 func (s *Set) Drain(subscribers int, most time.Duration) {
+	deadline := time.Now().Add(most)
+	s.drainDeadline.Store(&deadline)
 	s.drain.run(subscribers, most, s.wake, nil)
 }
 

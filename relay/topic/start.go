@@ -141,8 +141,8 @@ func (from Start) fromFirst() bool {
 
 // isAfter reports whether the client's last event has this id of its origin.
 func (from Start) isAfter(id []byte) bool {
-	if from.digest != 0 {
-		return digestOf(id) == from.digest
+	if digest := from.digest.withoutBoundary(); digest != 0 {
+		return digestOf(id) == digest
 	}
 	return string(id) == from.After
 }

@@ -80,7 +80,7 @@ func (s *Stream) Next(max int) (p []byte, end bool) {
 	case s.ending != notEnding:
 	case s.sent > 0:
 		p = s.nextPart(max)
-	case len(s.readers) == 1 && s.readers[0].isIdle(): // every delivery ends with this call
+	case len(s.readers) == 1 && s.segment == nil && s.readers[0].isIdle(): // every delivery ends with this call
 	default:
 		for again := true; again; {
 			if p, again = s.nextItems(max); again {
@@ -107,7 +107,7 @@ func (s *Stream) nextItems(max int) (p []byte, run bool) {
 	result := s.read(b)
 	if s.ending != notEnding {
 		b.item = Item{Kind: ItemClose, Ending: s.ending}
-		if s.ending != EndingTopic && s.ending != EndingLoss {
+		if s.ending != EndingTopic && s.ending != EndingLoss && s.ending != endingSegment {
 			b.item.Retry = s.set.config.Retry()
 		}
 		b.text = s.encoder.Append(b.text, &b.item)
@@ -155,6 +155,12 @@ func (s *Stream) nextRun(max int) (p []byte, lost bool) {
 	var next run
 	if sub.peek(&next, r.ring, max, s.sum != nil); next.events == 0 {
 		return nil, next.blocked
+	}
+	if cut, known := s.segment.cut(r.ring); known && next.cursor.Seq() > cut.Seq() {
+		next = run{}
+		if sub.peek(&next, r.ring, 1, s.sum != nil); next.events == 0 { // the one that readLog has seen
+			return nil, next.blocked
+		}
 	}
 	r.unread = notUnread
 	if p = next.bytes; len(p) > max {
@@ -224,7 +230,9 @@ func (s *Stream) Heartbeat(max int) []byte {
 
 // WantsReconnect implements push.WantsReconnect: on the same connection, the client would come back
 // to this relay.
-func (s *Stream) WantsReconnect() bool { return s.ending == EndingRebalance }
+func (s *Stream) WantsReconnect() bool {
+	return s.ending == EndingRebalance || s.segment != nil && s.segment.rebalances
+}
 
 // Describe says for push.Slow whose stream it is. It names the first topic that has not ended.
 func (s *Stream) Describe() (client, topic string) {

@@ -15,7 +15,7 @@ import (
 // It is also the push.Body of a plain stream: one topic as SSE, without filter or pace. There are
 // millions of those, and nearly always they only pass on the ring's bytes. So a Subscriber gives up
 // its Stream once it is live, and borrows one whenever there is anything else to do. It keeps a
-// Stream that has a Usage, since it has no room to count.
+// Stream that has a Usage or a segment, since it has no room for them.
 type Subscriber struct {
 	// static after construction
 	topic  *topic
@@ -64,12 +64,15 @@ func (s *Subscriber) next(max int, sum *ringbuf.Sum) (p []byte, end bool) {
 	}
 	stream := s.borrow(sum)
 	p, end = stream.Next(max)
-	if r := &stream.readers[0]; r.live && r.backlog == (backlog{}) && stream.ending == notEnding && !stream.InItem() && stream.usage == nil {
+	if r := &stream.readers[0]; r.live && r.backlog == (backlog{}) && stream.ending == notEnding && !stream.InItem() && !stream.mustStay() {
 		s.stream, *r, *stream = nil, reader{}, Stream{merge: merge{readers: stream.readers}}
 		idleStreams.Put(stream)
 	}
 	return p, end
 }
+
+// mustStay reports whether the stream has state that its Subscriber cannot hold.
+func (s *Stream) mustStay() bool { return s.usage != nil || s.segment != nil }
 
 // isCurrent reports whether the subscriber is in that revision, with no login check or source status due.
 func (s *Subscriber) isCurrent(revision uint16) bool {
@@ -176,7 +179,7 @@ func (s *Subscriber) ending() Ending {
 }
 
 // WantsReconnect is the same as for a Stream.
-func (s *Subscriber) WantsReconnect() bool { return s.ending() == EndingRebalance }
+func (s *Subscriber) WantsReconnect() bool { return s.stream != nil && s.stream.WantsReconnect() }
 
 // Describe says for push.Slow whose stream it is.
 func (s *Subscriber) Describe() (client, topic string) { return clientOf(s.holder), s.topic.name }

@@ -18,6 +18,9 @@ type Request struct {
 	Added *ringbuf.KeySet // those of Keys whose values come first, followed by freshet.keys; nil = none
 	Every time.Duration   // the shortest time between two batches; 0 = no pace
 
+	// Segment ends an SSE stream at a multiple of this length, in whole seconds and at least Every; 0 = never.
+	Segment time.Duration
+
 	Limits []Limit // for each part; nil = none is limited
 	Usage  *Usage  // is filled in; nil = nothing is counted
 
@@ -71,6 +74,9 @@ type Subscription struct {
 	payer   payer
 	refusal *Refusal
 
+	segmentLength time.Duration
+	segment       *segment // once the stream is made
+
 	gap, partial, uncompressed bool
 }
 
@@ -101,6 +107,7 @@ func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
 		copy(sub.usage.Keys, sub.filters)
 	}
 	sub.mark = req.applyLimits()
+	sub.segmentLength = req.Segment
 	sub.payer = payer{req.Meter, req.Client}
 	sub.charge = filterCharge{holding{quota: req.Filters}, holding{quota: req.LargeFilters}}
 	if err := sub.charge.resize(req.Client, sub.filters); err != nil {
@@ -253,12 +260,16 @@ func (sub *Subscription) begin(s *Stream, holder *clients.Holder, encoder Encode
 			}
 		}
 	}
+	if sub.segmentLength > 0 {
+		sub.beginSegment(&s.merge)
+	}
 	s.open(sub.parts)
 }
 
 // pace returns the pace of a part; nil = none.
 func (sub *Subscription) pace(part int) *pace {
-	return sub.parts[part].Pending.topic.pace(sub.every, sub.deltas&(1<<part) != 0)
+	aligned := sub.segmentLength > 0 && sub.every > 0
+	return sub.parts[part].Pending.topic.paceOf(sub.every, sub.deltas&(1<<part) != 0, aligned)
 }
 
 // enter puts a reader at the beginning of each topic. plain is the Subscriber to use; nil = new ones.
@@ -317,6 +328,9 @@ func (sub *Subscription) Fanouts(e push.Engine) (all []push.Fanout) {
 		if p.Pending != nil {
 			all = append(all, p.Pending.topic.fanout(e, sub.pace(i)))
 		}
+	}
+	if sub.segment != nil {
+		all = append(all, sub.set.alarms.fanout(e, sub.segment.boundary))
 	}
 	return all
 }

@@ -38,6 +38,7 @@ type Config struct {
 	Publish  Publish  `key:"publish"`
 	Access   Access   `key:"access"`
 	CORS     CORS     `key:"cors"`
+	CDN      CDN      `key:"cdn"`
 	Cluster  Cluster  `key:"cluster"`
 	History  History  `key:"history"`
 	Mirror   Mirror   `key:"mirror"`
@@ -160,6 +161,11 @@ type Access struct {
 // CORS says which pages of other sites may subscribe.
 type CORS struct {
 	Origins []string `key:"origins"`
+}
+
+// CDN describes the shared caches in front of the relay.
+type CDN struct {
+	Vary bool `key:"vary"`
 }
 
 // History says where the events of all topics are kept for the next start.

@@ -148,6 +148,10 @@ cors:
                               # https://*.example.com (all its subdomains). "*" allows every site, but
                               # without cookies
 
+cdn:
+  vary: false                 # the caches in front obey all of Vary. Then they may also store segments for a plain
+                              # EventSource, and for the sites that cors.origins names
+
 cluster:                      # relays that share all topics; off until name, gossip, links, join, key
                               # or tls is set
   name: ""                    # this relay's unique name; "": the host name

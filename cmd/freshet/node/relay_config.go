@@ -52,6 +52,7 @@ func relayConfig(c *config.Config) relay.Config {
 		Access:           AccessConfig(c),
 		Dev:              c.Dev,
 		Origins:          append([]string{}, c.CORS.Origins...), // nil would allow all
+		CDNVary:          c.CDN.Vary,
 		LogRequests:      c.Log.Requests,
 		LogAuthenticated: c.Log.Authenticated,
 		Heartbeat:        c.Heartbeat,

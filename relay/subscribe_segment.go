@@ -1,0 +1,118 @@
+package relay
+
+import (
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"time"
+
+	"freshet/relay/internal/websocket"
+	"freshet/relay/topic"
+)
+
+// A segment is an SSE response that a shared cache serves to other viewers. So it may depend on
+// nothing but its URL and the headers in its Vary, and only on Accept-Encoding unless Config.CDNVary
+// is set. A response that depends on more is not stored.
+
+// A segmentRequest has what the headers of a segment depend on.
+type segmentRequest struct {
+	idInHeader   bool
+	charsetInURL bool
+}
+
+// segmentThrottleTimeout is throttleTimeout for a segment that others may be waiting for. After a
+// refusal, the cache asks again in the name of another viewer.
+const segmentThrottleTimeout = 100 * time.Millisecond
+
+// parseSegment completes a request for a segment. Like other unknown values, a length that is not
+// listed is ignored: 0.3.0 ignored the parameter.
+func parseSegment(req *http.Request, query url.Values, wanted *topic.Request, f *format) *Problem {
+	text := query.Get("segment")
+	switch text {
+	case "1s", "2s", "5s", "10s", "30s", "60s":
+	default:
+		return nil
+	}
+	if f.page != nil || websocket.Requested(req) || wanted.Parts[0].Topic == audienceTopic {
+		return nil
+	}
+	length, _ := time.ParseDuration(text)
+	switch {
+	case f.Bare:
+		return badField("control", "a segment ends with a block without data, which control=bare omits; use control=off")
+	case wanted.Every > length:
+		return badField("every", "every is %s; with segment=%s it may be at most %[2]s", query.Get("every"), text)
+	}
+	wanted.Segment = length
+	f.segment = &segmentRequest{
+		idInHeader:   req.Header.Get("Last-Event-Id") != "",
+		charsetInURL: needsCharset(nil, query),
+	}
+	return nil
+}
+
+// isFromCache reports whether a request for a segment comes from a listed proxy that names no client.
+// It then stands for all viewers of that cache, and the limits of one client do not suit it.
+func (a *arrival) isFromCache(client netip.Addr) bool {
+	h := a.request.Header
+	namesClient := h["X-Forwarded-For"] != nil || h["Forwarded"] != nil
+	return a.format.segment != nil && !namesClient && a.relay.config.Proxies.Has(client)
+}
+
+// isPersonal reports whether the response depends on who asks.
+func (a *arrival) isPersonal() bool { return a.hasLogin() || a.wanted.Limits != nil }
+
+// segmentHeaders turns the headers of a stream into those of a segment, if the request is for one.
+// lifetime is how long caches may keep it; 0 = not at all.
+func (a *arrival) segmentHeaders(lifetime time.Duration) {
+	request := a.format.segment
+	if request == nil {
+		return
+	}
+	h, policy := a.w.Header(), a.relay.policy.Load()
+	addVary(h, "Last-Event-ID")
+	if !a.relay.config.InviteAll {
+		h.Del("Alt-Svc") // its id is no sign of a broken stream
+	}
+	needsOrigin := !policy.cdnVary && !policy.sharing.everyone
+	if a.isPersonal() || needsOrigin {
+		h.Set("Cache-Control", "private, no-store, no-transform")
+		return
+	}
+	if lifetime == 0 || request.idInHeader && !policy.cdnVary {
+		return
+	}
+	// Varnish serves an expired response for ten more seconds unless stale-while-revalidate says otherwise.
+	// There is no max-age=0, with which CloudFront would not collapse requests.
+	h.Set("Cache-Control", "public, s-maxage="+wholeSeconds(lifetime)+", stale-while-revalidate=0, no-transform")
+	h.Del("Alt-Svc")           // it names the port of this request
+	h.Del("X-Accel-Buffering") // nginx does not cache what it does not buffer
+	h.Set("Content-Type", streamType(request.charsetInURL))
+	if !policy.cdnVary {
+		h.Set("Access-Control-Allow-Origin", "*")
+		h.Del("Access-Control-Allow-Credentials")
+		h.Set("Vary", "Accept-Encoding, Last-Event-ID")
+	}
+}
+
+// markRefusedSegment tells a cache that a response with status 200 is a refusal, so that it can ask
+// another relay.
+func (a *arrival) markRefusedSegment(retry time.Duration) {
+	if a.format.segment != nil {
+		a.w.Header().Set("Retry-After", wholeSeconds(retry))
+	}
+}
+
+// wholeSeconds rounds up.
+func wholeSeconds(d time.Duration) string {
+	return strconv.Itoa(int((d + time.Second - 1) / time.Second))
+}
+
+// streamType returns the Content-Type of a stream.
+func streamType(charset bool) string {
+	if charset {
+		return "text/event-stream; charset=utf-8"
+	}
+	return "text/event-stream"
+}

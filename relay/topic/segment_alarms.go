@@ -1,0 +1,98 @@
+package topic
+
+import (
+	"sync"
+	"time"
+
+	"freshet/relay/push"
+	"freshet/ringbuf"
+)
+
+// segmentAlarms wakes segments when they have settled. All that end at one boundary share a timer,
+// whatever their topics, and no other stream is woken. Boundaries are whole seconds within the next
+// two lengths, which bounds their number.
+type segmentAlarms struct {
+	mu      sync.Mutex
+	fanouts map[segmentAlarm]push.Fanout
+}
+
+type segmentAlarm struct {
+	engine   push.Engine
+	boundary int64 // Unix seconds
+}
+
+// fanout returns the Fanout for the segments of an engine that end at the boundary.
+func (as *segmentAlarms) fanout(e push.Engine, boundary time.Time) push.Fanout {
+	key := segmentAlarm{e, boundary.Unix()}
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	if f := as.fanouts[key]; f != nil {
+		return f
+	}
+	if as.fanouts == nil {
+		as.fanouts = map[segmentAlarm]push.Fanout{}
+	}
+	f := e.NewFanout(0)
+	as.fanouts[key] = f
+	afterWallClock(boundary.Add(settleTime), func() {
+		as.mu.Lock()
+		delete(as.fanouts, key)
+		as.mu.Unlock()
+		f.Wake()
+	})
+	return f
+}
+
+// afterWallClock calls do in a goroutine, and not before the wall clock has reached a time. Timers
+// follow the monotonic clock.
+func afterWallClock(at time.Time, do func()) {
+	time.AfterFunc(time.Until(at), func() {
+		if time.Now().Before(at) {
+			afterWallClock(at, do)
+		} else {
+			do()
+		}
+	})
+}
+
+// The segments of a topic have paces of their own, which beat at the multiples of their interval. A
+// pace that counted from its last beat would start over with each segment, and deliver right after
+// the beat that ended the one before.
+
+// untilBeat returns how long the next beat must wait. The caller holds audience.mu.
+func (p *pace) untilBeat() time.Duration {
+	if p.aligned {
+		return time.Until(nextMultiple(time.Now(), p.every))
+	}
+	return time.Until(p.last.Add(p.every))
+}
+
+// startAligned stands in for the first beat of an aligned pace: readers get what the last multiple of
+// its interval would have selected.
+func (p *pace) startAligned() {
+	ring := p.topic.ring()
+	lastBeat := nextMultiple(time.Now(), p.every).Add(-p.every)
+	p.selecting.Lock()
+	p.selection.Store(selectUpTo(nil, ring, ring.Since(lastBeat)))
+	p.selecting.Unlock()
+	a := &p.topic.audience
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p.scheduled = false
+	p.schedule()
+	for _, f := range a.fanouts {
+		if f.pace == p { // its streams began meanwhile
+			f.Wake()
+		}
+	}
+}
+
+// selectionAt returns a selection that ends at the cut of a segment. Readers at one cut share it.
+func (p *pace) selectionAt(ring *ringbuf.Ring, cut ringbuf.Cursor) *selection {
+	if s := p.closing.Load(); s != nil && s.ring == ring && s.recent.end() == cut.Seq() {
+		return s
+	}
+	s := selectUpTo(nil, ring, cut)
+	p.closing.Store(s)
+	return s
+}
