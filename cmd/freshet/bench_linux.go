@@ -52,6 +52,7 @@ func defineBench(flags *flag.FlagSet) cli.Action {
 	flags.DurationVar(&load.Idle, "idle", 0, "leave the streams open for this `TIME` before the first event")
 	flags.IntVar(&load.Replay, "replay", 0, "publish `N` events first, and measure how subscribers get them")
 	flags.BoolVar(&load.Gzip, "gzip", false, "subscribe to compressed streams; some are decompressed and checked")
+	flags.StringVar(&load.Segment, "segment", "", "follow segments of this `LENGTH`, also through a cache at -url: 1s, 2s, 5s, 10s, 30s or 60s")
 	flags.BoolVar(&load.Pair, "pair", false, "compress every other stream, and compare the two kinds")
 	flags.IntVar(&load.ServerPID, "pid", 0, "report CPU and memory of the relay with this process `ID`")
 	flags.StringVar(&load.AdminURL, "admin-url", "", "report the heap of the relay with its admin listener at this `URL`")
@@ -78,6 +79,9 @@ func defineBench(flags *flag.FlagSet) cli.Action {
 			return bench.Suite{Each: load.Duration, Filter: *filter, Out: t.Stdout, Log: t.Stderr}.Run(ctx)
 		case *cluster:
 			return bench.Cluster{Rounds: *rounds, Out: t.Stdout, Log: t.Stderr}.Run(ctx)
+		}
+		if _, err := segmentLength(load.Segment); err != nil {
+			return err
 		}
 		load.Token = t.Variable("FRESHET_TOKEN")
 		if t.Screen {

@@ -48,6 +48,7 @@ func defineTail(flags *flag.FlagSet) cli.Action {
 		return nil
 	})
 	deltas := flags.Bool("delta", false, "receive only what has changed in each value, and print it whole; needs -from state")
+	segment := flags.String("segment", "", "read in segments of this `LENGTH`, which a CDN can cache: 1s, 2s, 5s, 10s, 30s or 60s")
 	count := flags.Int("n", 0, "stop after `N` events")
 	asJSON := flags.Bool("json", false, "print each event as a line of JSON")
 	idle := flags.Duration("idle", time.Minute, "reconnect after this much silence")
@@ -75,6 +76,10 @@ func defineTail(flags *flag.FlagSet) cli.Action {
 		} else if *deltas {
 			query.Set("delta", "true")
 		}
+		length, err := segmentLength(*segment)
+		if err != nil {
+			return err
+		}
 		client, err := relay.Client()
 		if err != nil {
 			return err
@@ -86,6 +91,11 @@ func defineTail(flags *flag.FlagSet) cli.Action {
 			follow.url, query["topic"] = relays[0]+"/events", topics
 		}
 		follow.from, follow.lastID, follow.idle, follow.token = *from, *after, *idle, relay.Token(t)
+		if length > 0 {
+			query.Set("segment", *segment)
+			follow.segments = new(segmentChain)
+			follow.idle += 2 * length // a cache may hold a segment until it is complete
+		}
 		printer := &eventPrinter{out: bufio.NewWriter(t.Stdout), json: *asJSON, left: *count, topics: topics, terminal: isDevice(t.Stdout)}
 		follow.event = func(e sse.Event) error {
 			if text := printer.notice(e); text != "" {
@@ -138,7 +148,8 @@ type subscription struct {
 	// Owned by run.
 	lastID   string
 	retry    time.Duration
-	failures int // connections in a row that brought no event
+	failures int           // connections in a row that brought no event
+	segments *segmentChain // nil = it reads whole streams
 }
 
 func newSubscription(client *http.Client, topicURL string) *subscription {
@@ -163,7 +174,11 @@ func (s *subscription) run(ctx context.Context) error {
 			return final.error
 		}
 		wait := s.wait()
-		s.lost(err, wait)
+		if err == errSegmentEnded {
+			wait = s.segments.pause
+		} else {
+			s.lost(err, wait)
+		}
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
@@ -203,10 +218,13 @@ func (s *subscription) connect(ctx context.Context) error {
 	stream.Reset(s.lastID)
 	open := max(1, len(s.query["topic"])) // each connection reports the topics that have ended
 	bases := map[string]delta.Bases{}     // by the number of the topic
+	inSegment := false
 	for {
 		var event sse.Event
 		err := stream.Read(&event)
-		if retry, ok := stream.Retry(); ok {
+		if retry, ok := stream.Retry(); ok && inSegment {
+			s.segments.pause = retry // too short for a failure
+		} else if ok {
 			s.retry = retry
 		}
 		if err == nil && s.query.Has("delta") {
@@ -215,14 +233,24 @@ func (s *subscription) connect(ctx context.Context) error {
 			}
 		}
 		s.lastID = stream.LastEventID()
-		if err != nil {
+		if err == io.EOF && inSegment { // a segment that ends early is aborted
+			return errSegmentEnded
+		} else if err != nil {
 			return reasonOf(ctx, err)
 		}
 		s.failures = 0
+		if event.Type == sse.TypeOpen && s.segments != nil {
+			inSegment = true
+			s.segments.begin()
+			s.segments.pause = s.retry
+		}
 		if event.Type == sse.TypeEnd {
 			if open--; open == 0 {
 				return finalError{errEnded}
 			}
+		}
+		if inSegment && s.segments.repeats(&event) {
+			continue
 		}
 		if err := s.event(event); err != nil {
 			return finalError{err}
@@ -252,6 +280,12 @@ func (s *subscription) request(ctx context.Context) *http.Request {
 	if s.from != "" && (s.lastID == "" || query.Has("topic") || query.Has("delta")) { // an id may not cover all topics
 		query.Set("from", s.from)
 	}
+	if s.segments != nil && s.lastID != "" { // a cache may ignore the header
+		query.Set("last_event_id", s.lastID)
+		if s.from != "" {
+			query.Set("from", s.from)
+		}
+	}
 	if len(query) > 0 {
 		address += "?" + query.Encode()
 	}
@@ -260,10 +294,13 @@ func (s *subscription) request(ctx context.Context) *http.Request {
 		panic(err) // the address was parsed before
 	}
 	request.Header.Set("Accept", "text/event-stream")
-	request.Header.Set("Cache-Control", "no-cache")
 	if s.token != "" {
 		request.Header.Set("Authorization", "Bearer "+s.token)
 	}
+	if s.segments != nil {
+		return request
+	}
+	request.Header.Set("Cache-Control", "no-cache")
 	if s.lastID != "" {
 		request.Header.Set("Last-Event-ID", s.lastID)
 	}

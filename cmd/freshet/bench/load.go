@@ -32,6 +32,7 @@ type Load struct {
 	Size        int     // bytes of an event's data, at least 32
 	Keys        int     // how many keys the events of a topic have, in turn; 0 = none
 	Every       string  // the pace of the streams, such as 1s; "" = none. Events that the relay skips for a newer one of the same key count as delivered
+	Segment     string  // the length of the segments that the subscribers follow, such as 10s; "" = they read one stream
 
 	watch     watchlist
 	mirroring mirroring
@@ -123,6 +124,8 @@ func (l Load) check() error {
 		return errors.New("-streams: an HTTP/1.1 connection carries one stream; use more connections")
 	case l.Protocol == "ws" && (l.Streams > 1 || l.Gzip || l.Pair || l.Together):
 		return errors.New("-proto ws measures one uncompressed stream of one topic on each connection")
+	case l.Segment != "" && (l.Protocol == "ws" || l.Pair):
+		return errors.New("-segment excludes -proto ws and -pair")
 	case l.Together && l.Topics > mostTogether:
 		return fmt.Errorf("a stream has at most %d topics", mostTogether)
 	case l.Pair && (l.Connections*l.Streams%2 != 0 || l.Gzip || l.Replay > 0):

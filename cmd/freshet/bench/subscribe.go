@@ -56,6 +56,9 @@ func (r *run) connect(i int) {
 
 // read opens connection i, and reads it until it fails or the run ends. It calls answered when all streams are open.
 func (r *run) read(i int, answered func()) error {
+	if r.Segment != "" {
+		return r.readSegments(i, answered)
+	}
 	if r.Protocol == "h3" {
 		return r.readHTTP3(i, answered)
 	}
@@ -125,6 +128,9 @@ func (r *run) newSubscriber(stream int) (*subscriber, *http.Request) {
 	if r.Every != "" {
 		query.Set("every", r.Every)
 	}
+	if r.Segment != "" {
+		query.Set("segment", r.Segment)
+	}
 	s := &subscriber{next: 1, paced: r.Every != ""}
 	if r.watch.keys > 0 {
 		query.Set("keys", r.filter(stream, s))
@@ -144,6 +150,9 @@ func (r *run) newSubscriber(stream int) (*subscriber, *http.Request) {
 	case r.Login != "":
 		s.kind = otherStream
 		request.Header.Set("Authorization", "Bearer "+r.Login)
+	case r.Segment != "":
+		s.kind = otherStream
+		request.Header.Set("Accept-Encoding", "gzip")
 	default:
 		s.kind = otherStream
 		request.Header.Set("Accept-Encoding", "gzip")

@@ -18,14 +18,16 @@ type subscriber struct {
 	paced   bool        // the relay can skip events that are not the newest
 	all     []uint64    // numbers of the next events, if the stream has several topics
 	others  uint64      // events of other keys between two that pass its filter
+	end     *segmentEnd // of the segment that it has read; nil = that is not complete
 }
 
 var (
-	blockEnd   = []byte("\n\n")
-	keyPrefix  = []byte("key: ")
-	dataPrefix = []byte("data: ")
-	idPrefix   = []byte("\nid: ")
-	heartbeat  = []byte(":\n")
+	blockEnd    = []byte("\n\n")
+	keyPrefix   = []byte("key: ")
+	dataPrefix  = []byte("data: ")
+	retryPrefix = []byte("retry: ")
+	idPrefix    = []byte("\nid: ")
+	heartbeat   = []byte(":\n")
 )
 
 // receive handles bytes that arrived at a time.
@@ -79,6 +81,8 @@ func (s *subscriber) block(block []byte, now time.Time, c *counts) {
 		if bytes.Contains(block, []byte("event: freshet.gap\n")) {
 			c.gaps++
 		}
+	case bytes.HasPrefix(block, retryPrefix):
+		s.end = parseSegmentEnd(block)
 	case !isEvent || !ok:
 		c.foreign++
 	case number < *next:
