@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"os"
@@ -98,7 +99,8 @@ func (r *reloader) reload() (done Reloaded, err error) {
 	inUse := *r.current
 	inUse.Take(c, done.Changed)
 	r.current = &inUse
-	if err := r.node.member.SetSettings(inUse.SharedSum()); err != nil {
+	member := r.node.member
+	if err := errors.Join(member.SetSettings(inUse.SharedSum()), member.SetFeedSettings(feedSettings(&inUse))); err != nil {
 		r.node.log.Debug("the new settings were not announced yet", "error", err) // gossip repeats it
 	}
 	return done, nil
