@@ -28,8 +28,8 @@ type reader struct {
 	trial *trial
 	progress
 
-	// recorded is 1 + the sequence of the cursor in the cursor log, or 0. It never passes the cursor.
-	recorded uint64
+	// recorded is what the cursor log has. It never passes the reader's progress.
+	recorded milestone
 	// recordedAt is when a record was last attempted. Zero makes the next one due at once.
 	recordedAt time.Time
 
@@ -103,16 +103,17 @@ func (r *reader) needsPlace() bool {
 }
 
 // place finds where to read, from the newest record in the source's cursor log, which can be nil.
-func (r *reader) place(body []byte) {
+func (r *reader) place(body []byte, all layout) {
 	r.placed = true
 	rec, ok := parseRecord(body)
 	if !ok {
-		r.start()
+		r.start(all.programsOf(r.rules, r.topic))
 		return
 	}
 	if cursor, known := r.log.Ring.Locate(rec.at.String()); known {
 		r.cursor, r.losses = cursor, rec.losses
-		r.recorded = cursor.Seq() + 1
+		r.ending = min(rec.ending, r.sourceEnding()) // a restore can undo an end
+		r.recorded = milestone{cursor.Seq() + 1, rec.ending}
 	} else if route := r.log.Route(ringbuf.Place{At: rec.at}); route.Found == ringbuf.Known {
 		r.cursor, r.losses = ringbuf.CursorAfter(route.After), rec.losses // where a lost branch began
 	}
@@ -215,7 +216,12 @@ func inOrder(a, b []ringbuf.Event) []ringbuf.Event {
 // isMarked reports whether subscribers see a log's state as partial.
 func isMarked(ring *ringbuf.Ring) bool { return ring.Partial() || ring.Outdated(nil) }
 
-// isOutdated reports whether a key's value precedes a gap that concerns it.
-func isOutdated(ring *ringbuf.Ring, key string) bool {
-	return ring.Outdated(ringbuf.NewKeySet([]string{key}, nil).Filter())
+// isStale reports whether a key may have changed unseen since its newest event.
+func isStale(ring *ringbuf.Ring, newest *ringbuf.Event) bool {
+	// The state keeps no track of gaps for a value that it has dropped, or of a disk's gap.
+	if lostUpTo, partial := ring.LostUpTo(); partial && newest.At.Seq <= lostUpTo && hasGapAfter(ring, newest.At) {
+		return true
+	}
+	key, _ := ringbuf.KeyOf(newest.Body)
+	return ring.Outdated(nil) && ring.Outdated(ringbuf.NewKeySet([]string{string(key)}, nil).Filter())
 }

@@ -16,7 +16,7 @@ const (
 
 // A record is what a successor needs to continue a source. It is an event of the source's cursor log:
 //
-//	event: backlog=1766730000000&key-lost=1&strays=1
+//	event: backlog=1766730000000&ending=1&key-lost=1&strays=1
 //	key: VIEW
 //	data: POSITION
 //
@@ -24,12 +24,16 @@ const (
 type record struct {
 	at     ringbuf.Position
 	losses losses
+	ending ending // passed on again, an end would revive an output that has expired
 }
 
 func (rec record) body(view string) []byte {
 	fields := url.Values{}
 	if until := rec.losses.backlogUntil; !until.IsZero() {
 		fields.Set("backlog", strconv.FormatInt(until.UnixMilli(), 10))
+	}
+	if rec.ending != notEnded {
+		fields.Set("ending", strconv.Itoa(int(rec.ending)))
 	}
 	if rec.losses.keyLost {
 		fields.Set("key-lost", "1")
@@ -47,17 +51,28 @@ func parseRecord(body []byte) (rec record, ok bool) {
 		return rec, false
 	}
 	fields, _ := url.ParseQuery(string(ringbuf.HeaderOf(body).Type)) // it keeps the valid ones
-	rec = record{at, losses{keyLost: fields.Has("key-lost"), strays: fields.Has("strays")}}
+	rec = record{at: at, losses: losses{keyLost: fields.Has("key-lost"), strays: fields.Has("strays")}}
+	if n, err := strconv.ParseUint(fields.Get("ending"), 10, 8); err == nil {
+		rec.ending = min(ending(n), erased)
+	}
 	if ms, err := strconv.ParseInt(fields.Get("backlog"), 10, 64); err == nil {
 		rec.losses.backlogUntil = time.UnixMilli(ms)
 	}
 	return rec, true
 }
 
-// isUnrecorded reports whether the cursor has moved, and a successor could continue from it.
+// A milestone is the part of progress whose change calls for a new record.
+type milestone struct {
+	next   uint64 // the sequence of the event at the cursor; 0 = there is no record
+	ending ending
+}
+
+func (p *progress) milestone() milestone { return milestone{p.cursor.Seq() + 1, p.ending} }
+
+// isUnrecorded reports whether the reader has moved, and a successor could continue from there.
 func (r *reader) isUnrecorded() bool {
 	midway := r.trial != nil || len(r.queue) > 0 || r.repair.isDue()
-	return r.placed && !midway && r.recorded != r.cursor.Seq()+1
+	return r.placed && !midway && r.recorded != r.milestone()
 }
 
 // recordDue returns when the cursor is to be recorded; zero = it need not be.
@@ -67,7 +82,7 @@ func (r *reader) recordDue(now time.Time) time.Time {
 		return time.Time{}
 	case r.recordedAt.IsZero():
 		return now
-	case r.cursor.Seq() > r.recorded+max(64, uint64(r.log.Ring.Len()/8)):
+	case r.cursor.Seq() > r.recorded.next+max(64, uint64(r.log.Ring.Len()/8)):
 		return r.recordedAt.Add(recordBusyEvery)
 	}
 	return r.recordedAt.Add(recordEvery)
@@ -75,5 +90,5 @@ func (r *reader) recordDue(now time.Time) time.Time {
 
 // record returns the event that records the reader's progress.
 func (r *reader) record() []byte {
-	return record{r.log.Ring.Before(r.cursor), r.losses}.body(r.name)
+	return record{r.log.Ring.Before(r.cursor), r.losses, r.ending}.body(r.name)
 }

@@ -93,6 +93,21 @@ func (l layout) writersOf(output string) (writers []writer) {
 	return writers
 }
 
+// programsOf returns the views that run a program on a source's own events, given the view that reads
+// it: that view, or those behind it if it only copies. Each has the topic in which it gets them.
+func (l layout) programsOf(r *rules, source string) (programs []writer) {
+	if r.program != nil {
+		return []writer{{r, source}}
+	}
+	output := r.outputOf(source)
+	for _, next := range l {
+		if sse.Matches(next.Match, output) {
+			programs = append(programs, l.programsOf(next, output)...)
+		}
+	}
+	return programs
+}
+
 // isDefaultOutput reports whether a topic is the default output of some source.
 func (l layout) isDefaultOutput(topic string) bool {
 	return slices.ContainsFunc(l, func(r *rules) bool {

@@ -7,16 +7,18 @@ import (
 
 // A view that has never read a source begins with the source's state as of one delay ago. For a
 // program that is not always enough: a state has only the last patch of each key, and no event without
-// a key. So the program first runs over the retained events, without output. If the state alone would
-// leave the output with other values, the view begins with the oldest event instead.
+// a key. So the program first runs over the retained events, without output; for a view without one,
+// the programs that read its output do. If the state alone would leave an output with other values, the
+// view begins with the oldest event instead.
 
 // A place is a key of an output topic.
 type place struct{ topic, key string }
 
-// A trial is a run of the program over the events that a start from the state would skip.
+// A trial is a run of programs over the events that a start from the state would skip.
 type trial struct {
-	events  []ringbuf.Event // that are left: the state and the retained ones, in order
-	inState map[uint64]bool // by sequence
+	programs []writer
+	events   []ringbuf.Event // that are left: the state and the retained ones, in order
+	inState  map[uint64]bool // by sequence
 
 	// skipped has the places whose newest value so far comes from an event outside the state.
 	skipped map[place]bool
@@ -25,7 +27,7 @@ type trial struct {
 }
 
 // start places a reader whose source has no record.
-func (r *reader) start() {
+func (r *reader) start(programs []writer) {
 	ring := r.log.Ring
 	at := ring.Since(r.began.Add(-r.Delay))
 	created := int64(ring.Before(ringbuf.CursorAfter(1)).Epoch >> ringbuf.RandomBits)
@@ -33,10 +35,10 @@ func (r *reader) start() {
 		return // the view is older than the topic, and is owed all events
 	}
 	r.startAt(at, false)
-	if r.program == nil {
+	if len(programs) == 0 {
 		return
 	}
-	r.trial = &trial{inState: map[uint64]bool{}, skipped: map[place]bool{}}
+	r.trial = &trial{programs: programs, inState: map[uint64]bool{}, skipped: map[place]bool{}}
 	var state []ringbuf.Event
 	for _, in := range r.queue {
 		if in.restated {
@@ -47,7 +49,7 @@ func (r *reader) start() {
 	r.trial.events = inOrder(state, retained(ring, at))
 }
 
-// startAt begins with the state as of a place. merges says that the program outputs patches.
+// startAt begins with the state as of a place. merges says that a program outputs patches.
 func (r *reader) startAt(at ringbuf.Cursor, merges bool) {
 	ring := r.log.Ring
 	r.progress = progress{cursor: at, wholeAfter: at.Seq()}
@@ -78,8 +80,11 @@ func (s *step) try() bool {
 		}
 		e := t.events[0]
 		t.events = t.events[1:]
-		if !ringbuf.IsControl(e.Body) {
-			items, _ := r.run(s.round.runner, nil, r.topic, e.Body) // if the event counts, it fails again
+		if ringbuf.IsControl(e.Body) {
+			continue
+		}
+		for _, p := range t.programs {
+			items, _ := p.run(s.round.runner, nil, p.sources, e.Body) // if the event counts, it fails again
 			t.note(items, t.inState[e.At.Seq])
 		}
 	}

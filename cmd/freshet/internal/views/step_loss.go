@@ -132,7 +132,7 @@ func (s *step) writeLoss(key *string) *need {
 	if s.program != nil {
 		s.losses.backlogUntil, s.losses.keyLost = lostAt.Add(backlogTime), s.isList()
 	}
-	s.repair = repair{}
+	s.repair.interrupt()
 	return nil
 }
 

@@ -88,6 +88,7 @@ func (s *step) resolve(item *origin.Output) bool {
 		case verdict == mergepatch.Reliable:
 		case s.isRestating(): // the source sends its whole state, so what the output had is void
 			base = nil
+		case item.Always:
 		case verdict == mergepatch.Doubtful:
 			// Withheld, the key would be missing, and nothing would say so once the other keys recover.
 			t.doubts = append(t.doubts, e.Key)
@@ -125,7 +126,7 @@ func (s *step) baseOf(topic, key string) ([]byte, mergepatch.Verdict) {
 		e, found := ring.Newest(key)
 		if _, removed := ringbuf.KeyOf(e.Body); found && !removed {
 			t.loaded[key] = true
-			t.Set(key, mergepatch.Base{Data: dataOf(e.Body), Outdated: ring.Outdated(nil) && isOutdated(ring, key)})
+			t.Set(key, mergepatch.Base{Data: dataOf(e.Body), Outdated: isStale(ring, &e)})
 		} else {
 			t.LostKeys = !found && ring.Partial()
 			t.Gapped = s.mayHaveMissed(ring, key) && (!found || hasGapAfter(ring, e.At))

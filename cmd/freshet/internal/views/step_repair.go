@@ -41,6 +41,14 @@ const (
 
 func (r *repair) isDue() bool { return r.stage == repairPrunes || r.stage == repairAudits }
 
+// interrupt is called at a loss. Values that are stale after it need not be gone at the source.
+func (r *repair) interrupt() {
+	r.restatesUntil = time.Time{}
+	if r.stage == repairPrunes {
+		r.stage = repairAudits
+	}
+}
+
 func (s *step) isRestating() bool { return s.current.Commit.Before(s.repair.restatesUntil) }
 
 // noteRepair is called after an input other than a gap is written.
@@ -157,12 +165,11 @@ func (s *step) prune(topic string) {
 			own = append(own, e)
 		}
 	}
-	lostUpTo, _ := ring.LostUpTo()
 	series := s.publishKey("repair " + s.log.Ring.Before(s.cursor).String())
 	for _, e := range own {
 		h := ringbuf.HeaderOf(e.Body)
 		_, yielded := s.yield.keys[topic][string(h.Key)]
-		if h.Op == ringbuf.OpSet && !yielded && (e.At.Seq <= lostUpTo || isOutdated(ring, string(h.Key))) {
+		if h.Op == ringbuf.OpSet && !yielded && isStale(ring, &e) {
 			s.emitAs(series, e.At.Seq, sse.LogName(topic), ringbuf.Removal(e.Body))
 		}
 	}
@@ -229,13 +236,14 @@ func (s *step) hasAllKeys(topic string) (bool, *need) {
 	return true, nil
 }
 
+// hasKeys reports whether a state has a value or a removal for each of the keys that are true.
 func hasKeys(ring *ringbuf.Ring, keys map[string]bool) bool {
-	for key, present := range keys {
-		if _, found := ring.Newest(key); present && !found {
-			return false
-		}
+	missing := maps.Clone(keys)
+	for _, e := range changes(ring, ringbuf.Cursor{}, ring.Latest()) {
+		key, _ := ringbuf.KeyOf(e.Body)
+		delete(missing, string(key))
 	}
-	return true
+	return !slices.Contains(slices.Collect(maps.Values(missing)), true)
 }
 
 // completeBody returns the event that makes a partial output complete: a gap that concerns no key, with

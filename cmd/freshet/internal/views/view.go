@@ -166,7 +166,7 @@ func (v *view) inspect(ctx context.Context, s *source) error {
 		return cmp.Or(err, errOpening)
 	}
 	newest, _ := cursors.Ring.Newest(v.name)
-	s.reader.place(newest.Body)
+	s.reader.place(newest.Body, v.round.layout)
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (v *view) settle(ctx context.Context, t *turn, now time.Time) {
 	s.inRound = false
 	fresh := v.checkOutputs(t, now)
 	if t.records && v.round.batch[t.end].Err == nil {
-		r.recorded = r.cursor.Seq() + 1
+		r.recorded = r.milestone()
 	}
 	switch {
 	case t.err == nil && r.placed:

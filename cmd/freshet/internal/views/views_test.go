@@ -24,10 +24,12 @@ import (
 
 // A rig is one relay in virtual time.
 type rig struct {
-	t       *testing.T
-	config  *config.Config
-	rules   ringbuf.Rules
-	history string
+	t        *testing.T
+	config   *config.Config
+	rules    ringbuf.Rules
+	history  string
+	realTime bool                // the test is not in a bubble, and waits for what it expects
+	setUp    func(*cluster.Node) // nil = the relay is alone
 
 	node  *cluster.Node
 	relay *relay.Relay
@@ -77,6 +79,9 @@ func (r *rig) start() {
 	n := cluster.New("relay", nil)
 	n.Alone, n.Log, n.Limits, n.History = true, log, r.rules.Default.Limits, cluster.History{Folder: r.history, Flush: 100 * time.Millisecond}
 	n.OwnershipChanged = func(string, bool, uint64) {}
+	if r.setUp != nil {
+		r.setUp(n)
+	}
 	r.relay, err = relay.New(relay.Config{Logs: n, Log: log, Dev: true, Topics: relay.Topics{Rules: &r.rules}})
 	r.must(err)
 	r.views, err = Open(r.config, log)
@@ -94,6 +99,9 @@ func (r *rig) start() {
 }
 
 func (r *rig) pass(d time.Duration) {
+	if r.realTime {
+		return
+	}
 	time.Sleep(d)
 	synctest.Wait()
 }

@@ -1,0 +1,116 @@
+package views
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+const naming = `[{match: p/*, prefix: m/, transform: '{topic: "m/\(.id // $topic)", key: "k", data: (.patch | map_values(.)), merge: true, end: (.end == true)}'}]`
+
+func TestLossReachesNamedTopicsAfterRestart(t *testing.T) {
+	for _, loss := range []string{"gap", `{"id":1,"patch":"no object"}`} {
+		t.Run(loss, func(t *testing.T) {
+			play(t, naming, func(r *rig) {
+				r.post("p/x", `{"id":1,"patch":{"a":1}}`, `{"id":2,"patch":{"a":1},"end":true}`)
+				r.post("p/y", `{"patch":{"a":1}}`)
+				r.pass(10 * time.Second)
+				r.stop()
+				r.start()
+				r.post("p/x", loss, loss, `{"id":1,"patch":{"b":1}}`, `{"id":3,"patch":{"b":1}}`)
+				r.pass(2 * time.Second)
+				r.post("p/x", `{"id":4,"patch":{"a":1}}`)
+				r.want("m/1", `k={"a":1}`, "gap")
+				r.want("m/2", `k={"a":1}`, "end")
+				r.want("m/3", "gap", `k={"b":1}`, "gap") // it begins in the backlog
+				r.want("m/4", `k={"a":1}`)
+				r.want("m/p/y", `k={"a":1}`) // only its own source has written there
+			})
+		})
+	}
+}
+
+func TestLossOfASourceThatStraysReachesAllAfterRestart(t *testing.T) {
+	play(t, strings.TrimSuffix(naming, "]")+`, {match: p/*, topic: list, transform: '{key: (.id // $topic), data: 1}'}]`, func(r *rig) {
+		r.post("p/x", `{"id":"p/y","patch":{"a":1}}`)
+		r.pass(10 * time.Second)
+		r.stop()
+		r.start()
+		r.post("p/x", "gap")
+		r.wantState("m/p/y", 1, true)
+		r.wantState("list", 1, true)
+	})
+}
+
+func TestListMarksTheFirstPatchAfterALossAcrossRestart(t *testing.T) {
+	play(t, `[{match: a/*, topic: list, transform: '{key: $topic, data: ., merge: true}'}]`, func(r *rig) {
+		r.post("a/x", "gap")
+		r.pass(time.Minute)
+		r.stop()
+		r.start()
+		r.post("a/y", `{"a":1}`)
+		r.wantState("list", 1, false)
+		r.post("a/x", `{"b":1}`)
+		r.wantState("list", 2, true)
+	})
+}
+
+func TestTextOfAProgramDecidesNothing(t *testing.T) {
+	for _, program := range []string{`{key: $topic, data: .}`, `{key: $topic, data: .} # merge by key`, `{data: ., ("k" + "ey"): "\($topic)"}`} {
+		t.Run(program, func(t *testing.T) {
+			play(t, "[]", func(r *rig) {
+				r.post("a/quiet", "k=1", "k=2")
+				r.pass(time.Second)
+				r.reload(`[{match: a/*, topic: list, transform: '` + program + `'}]`)
+				r.post("a/x", "k=1", "gap", "k=2")
+				r.want("list", "a/quiet=2", "a/x=1", "gap", "a/x=2")
+				r.wantState("list", 2, false)
+			})
+		})
+	}
+}
+
+func TestStartReplaysWhatTheStateLacks(t *testing.T) {
+	play(t, "[]", func(r *rig) {
+		r.post("a/patches", `i={"key":"k","data":{"a":1},"merge":true}`, `i={"key":"k","data":{"b":1},"merge":true}`)
+		r.post("a/unkeyed", `{"key":"k","data":{"a":1}}`)
+		r.pass(time.Second)
+		r.reload(`[{match: a/*, prefix: b/, transform: .}]`)
+		r.post("a/unkeyed", `{"key":"k","data":{"b":1},"merge":true}`)
+		r.want("b/a/patches", `k={"a":1}`, `k={"a":1,"b":1}`)
+		r.want("b/a/unkeyed", `k={"a":1}`, `k={"a":1,"b":1}`)
+	})
+}
+
+func TestMergeAlways(t *testing.T) {
+	play(t, `[{match: a, topic: b, transform: '{key: "k", data: ., merge: "always"}'}]`, func(r *rig) {
+		r.post("a", `{"a":1}`, "gap", `{"b":1}`)
+		r.want("b", `k={"a":1}`, "gap", `k={"a":1,"b":1}`)
+	})
+}
+
+func TestEventsWithoutItemsAreCounted(t *testing.T) {
+	play(t, `[{match: a, topic: b, transform: 'select(. > 1) | {data: .}'}]`, func(r *rig) {
+		r.post("a", "0", "1", "2")
+		if c := r.views.Census()[0]; c.Empty != 2 || c.Events != 1 {
+			r.t.Errorf("census: %+v", c)
+		}
+	})
+}
+
+// One source's repair must not hide that the list lacks the keys of others.
+func TestRepairLeavesAListPartialThatLacksKeys(t *testing.T) {
+	play(t, "[{match: a/*, topic: few/list, transform: '{key: $topic, data: .}'}]", func(r *rig) {
+		for _, topic := range []string{"a/1", "a/2", "a/3"} {
+			r.post(topic, "k=1")
+		}
+		r.post("a/3", "gap")
+		if w := r.request("POST", "?snapshot=true", `[{"topic":"a/3","key":"k","data":"2"}]`); w.Code != 201 {
+			r.t.Fatal(w.Body)
+		}
+		r.pass(time.Second)
+		r.wantState("few/list", 2, true)
+		r.end("a/1", false)
+		r.wantState("few/list", 2, false)
+	})
+}
