@@ -66,6 +66,10 @@ dist: $(BIN)/nfpm ## write archives, .deb files, the npm package and checksums t
 npm: ## write only the npm package to bin/dist
 	@deploy/dist/pack npm "$(DIST)"
 
+.PHONY: script
+script: .ci/node_modules/.package-lock.json ## regenerate freshet.js and react.js from relay/script/src
+	node relay/script/build.mjs
+
 .PHONY: docs
 docs: ## regenerate the CLI and configuration references, and the chart's version
 	deploy/dist/pack chart deploy/helm/freshet/Chart.yaml

@@ -7,6 +7,8 @@ export default [
     ignores: [
       "bin/",
       "docs/examples/dist/",
+      // Generated from relay/script/src.
+      "relay/script/{freshet,react}.js",
       // Older than this check.
       "cmd/freshet/demo/page/{draw,page,relays,stream}.js",
       "origin/resumable-stream/index.js",

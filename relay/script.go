@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// The script for pages that follow topics, and its types.
+// The script for pages that follow topics, and its types. It is generated from script/src.
 var (
 	//go:embed script/freshet.js
 	scriptText []byte

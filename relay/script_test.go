@@ -2,18 +2,50 @@ package relay
 
 import (
 	"compress/gzip"
+	"errors"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"testing"
 )
 
 // Every page of a site loads the script, so it stays small.
 func TestScriptIsSmall(t *testing.T) {
-	if n := len(scripts["/freshet.js"].gzipped); n > 7000 {
-		t.Errorf("freshet.js takes %d bytes, compressed; 7000 are allowed", n)
+	if n := len(scripts["/freshet.js"].gzipped); n > 10_000 {
+		t.Errorf("freshet.js takes %d bytes, compressed; 10,000 are allowed", n)
 	}
+}
+
+// node runs Node in the script's directory.
+func node(t *testing.T, arguments ...string) {
+	t.Helper()
+	if _, err := exec.LookPath("node"); err != nil {
+		t.Skip("no Node on this machine")
+	}
+	cmd := exec.CommandContext(t.Context(), "node", arguments...)
+	cmd.Dir = "script"
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+func TestScriptIsCurrent(t *testing.T) {
+	if _, err := os.Stat("../.ci/node_modules/esbuild"); err != nil {
+		t.Skip("esbuild is not here: make test installs it")
+	}
+	// Go caches a test's result until a file changes that the test itself has read.
+	err := filepath.WalkDir("script", func(path string, _ fs.DirEntry, err error) error {
+		_, statErr := os.Stat(path)
+		return errors.Join(err, statErr)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	node(t, "build.mjs", "--check")
 }
 
 func TestScriptIsServed(t *testing.T) {

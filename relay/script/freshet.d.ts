@@ -38,18 +38,30 @@ export interface Options {
 
   /**
    * A bearer token, or a function that returns one. That is called before the first request, after
-   * a 401, and shortly before expiry; if it returns no string, no new token is sent.
+   * a 401 or a revocation, and shortly before expiry; if it returns no string, no new token is sent.
    */
   token?: string | null | (() => Token | Promise<Token>);
 
   /**
-   * Renews the login, after a 401 and shortly before expiry. If it returns or resolves to a string,
-   * that is sent as a bearer token. Any other result means that it has set a cookie.
+   * Renews the login, after a 401 or a revocation, and shortly before expiry. If it returns or
+   * resolves to a string, that is sent as a bearer token. Any other result means that it has set a cookie.
    */
   login?: () => unknown;
 
   /** Sends cookies to a relay on another origin, which must list the page's origin in cors.origins. */
   withCredentials?: boolean;
+
+  /**
+   * By default "sse", or "websocket" where fetch cannot stream, as in React Native. A WebSocket
+   * changes its keys without reconnecting.
+   */
+  transport?: "sse" | "websocket";
+
+  /**
+   * Reads the stream as responses of this length, which a CDN can collapse. The status stays "live"
+   * from one to the next. It must not be shorter than "every", and a WebSocket ignores it.
+   */
+  segment?: "1s" | "2s" | "5s" | "10s" | "30s" | "60s";
 
   /** false gives this page its own stream, even if another tab has the same subscription. */
   share?: boolean;
@@ -71,8 +83,8 @@ export interface Page {
 
 export interface Following {
   /**
-   * Calls the listener whenever the status changes. For "refused", detail is the response body; for
-   * "waiting", it is the error, if there was one.
+   * Calls the listener whenever the status changes. For "refused", detail is the response body or
+   * a WebSocket's close reason; for "waiting", it is the error, if there was one.
    */
   on(type: "status", listener: (status: Status, detail?: string) => void): this;
 
@@ -93,6 +105,12 @@ export interface Following {
 
   /** Replaces the key filter. Added keys get their current value; the others miss nothing. */
   setKeys(keys: Iterable<string>): void;
+
+  /**
+   * Calls "login" and "token" now, and continues with the result, also after "refused". Call it when
+   * the plan or the user has changed. If "token" returns no string, the old token is dropped.
+   */
+  readonly refresh: () => void;
 
   /**
    * Returns the latest event of each key of a topic, by default the first. The result is the same
@@ -122,7 +140,7 @@ export interface State<Data = any> extends ReadonlyMap<string, Event<Data>> {
 
 /**
  * "waiting": disconnected, and retrying. "live": connected. "ended": all topics have ended.
- * "refused": the relay rejected the request. The last two are final.
+ * "refused": the relay rejected the request. The last two are final, until refresh().
  */
 export type Status = "waiting" | "live" | "ended" | "refused";
 

@@ -6,7 +6,8 @@ import type { Options, State, Status } from "./freshet.js";
  * nothing. The option "from" defaults to "state".
  *
  * Components share a stream if their topic and their options other than "keys" and "initial" are
- * equal. Any two functions count as equal, so "token" and "login" may be written inline.
+ * equal. "token" and "login" may be written inline: functions are not compared, but the tokens that
+ * they return are. A component that mounts calls its "token" function.
  */
 export function useTopic<Data = any>(topic: string | null, options?: Options): TopicState<Data>;
 
@@ -16,4 +17,6 @@ export interface TopicState<Data = any> extends State<Data> {
   readonly status: Status | "connecting";
   /** Why the status is "waiting" or "refused", if that is known. */
   readonly reason?: string;
+  /** Calls "login" and "token" now, and continues with the result. It is the same function in every render. */
+  readonly refresh: () => void;
 }

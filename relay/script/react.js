@@ -1,105 +1,93 @@
 "use client";
-// The React hook of the npm package. See react.d.ts.
-//
-//	component ─▶ View, with its keys ─┐
-//	component ─▶ View, with its keys ─┴▶ Stream, with the keys of all ─▶ follow
-//
-// Only effects create a Stream, so a server keeps nothing between its requests.
+// Code generated from relay/script/src by "make script". DO NOT EDIT.
 
+// src/react/index.js
 import { useEffect, useMemo, useRef, useSyncExternalStore } from "react";
-import { follow } from "./freshet.js";
 
-/**
- * @import { Event, Following, Options, Page } from "./freshet.js"
- * @import { TopicState } from "./react.js"
- * @typedef {ReadonlyMap<string, Event>} Values
- */
-
-/**
- * @param {string | null} topic
- * @param {Options} options
- * @returns {TopicState}
- */
-export function useTopic(topic, options = {}) {
-  const { keys, initial, ...shared } = { ...options, from: options.from ?? "state" };
-  const settings = Object.entries(shared).filter(([, value]) => value != null).sort(([a], [b]) => (a < b ? -1 : 1));
-  const id = JSON.stringify([topic, settings], (_, value) => typeof value === "function" || value);
-  const filter = keys ? [...new Set(typeof keys === "string" ? [keys] : keys)].map(String).sort() : ["*"];
-
-  const committed = useRef(/** @type {{ topic: string | null, state: TopicState } | null} */ (null));
-  const view = useMemo(() => {
-    // Once the component has shown the topic, the rendered page is older than what it has.
-    if (committed.current?.topic === topic) return new View(id, topic, filter, committed.current.state);
-    const page = topic && initial?.events.every((event) => event.topic === topic) ? initial : undefined;
-    return new View(id, topic, filter, valuesOf(page), page);
-  }, [id, JSON.stringify(filter)]);
-
-  const state = useSyncExternalStore(view.subscribe, view.read, () => view.first);
-  useEffect(() => {
-    view.options = shared;
-    committed.current = { topic, state };
-  });
-  return state;
+// src/keys.js
+function filterOf(keys) {
+  const distinct = new Set(typeof keys === "string" ? [keys] : keys);
+  return [...distinct].map(String).sort();
+}
+function matches(pattern, key) {
+  return pattern === key || pattern.endsWith("*") && key.startsWith(pattern.slice(0, -1));
+}
+function covers(filter, key) {
+  return filter.some((pattern) => matches(pattern, key));
 }
 
-// Beyond these a relay may refuse the request, so the stream has the whole topic.
-const MOST_KEYS = 1000;
-const LONGEST_FILTER = 6000; // characters; added keys are in the URL twice, and limits.header_bytes is 16 KiB
-
-/** @type {Map<string, Stream>} by topic and options */
-const streams = new Map();
-
-/** A View is what one component sees of a Stream. */
-class View {
-  /** @type {Options} of the component's last render */
-  options = {};
-  /** @type {TopicState} */
-  #last;
-
-  /**
-   * @param {string} id of the stream
-   * @param {string | null} topic
-   * @param {string[]} keys
-   * @param {Values} values to show until the stream has loaded the keys
-   * @param {Page} [page] that they came from
-   */
-  constructor(id, topic, keys, values, page) {
-    this.id = id;
-    this.topic = topic;
-    this.keys = keys;
-    this.page = page;
-    const partial = !!(page ?? /** @type {TopicState} */ (values)).partial;
-    const status = /** @type {const} */ ("connecting");
-    this.first = this.#last = Object.assign(select(values, keys), { partial, stale: true, loading: !!topic && (!page || !!page.more), status });
+// src/claims.js
+var PER_TOKEN = ["exp", "iat", "nbf", "jti"];
+function loginOf(token) {
+  const claims = claimsOf(token);
+  if (!claims) return token ?? "";
+  return JSON.stringify(Object.entries(claims).filter(([name]) => !PER_TOKEN.includes(name)));
+}
+function claimsOf(token) {
+  try {
+    const payload = `${token}`.split(".")[1];
+    return JSON.parse(atob(payload.replace(/-/g, "+").replace(/_/g, "/")));
+  } catch {
+    return void 0;
   }
-
-  /** @param {() => void} notify */
-  subscribe = (notify) => {
-    if (!this.topic) return () => {};
-    const stream = streams.get(this.id) ?? new Stream(this.id, this.topic);
-    return stream.add(this, notify);
-  };
-
-  /** Returns the same object until something changes for these keys. */
-  read = () => {
-    const stream = streams.get(this.id);
-    if (stream?.error) throw stream.error;
-    if (!stream?.following) return this.#last;
-    const last = this.#last;
-    const live = stream.following.state();
-    // Keys that other components add are no reason to render again.
-    const wasLoaded = !last.loading && last.status !== "connecting" && this.keys.every((key) => live.has(key));
-    const loading = !wasLoaded && stream.status !== "refused" && (!!live.loading || !stream.covers(this.keys));
-    const values = select(live, this.keys, loading ? new Map(last) : undefined);
-    const marks = { partial: live.partial || (loading && last.partial), stale: live.stale, loading, status: stream.status, reason: stream.reason };
-    const same = values.size === last.size && [...values].every(([key, event]) => last.get(key) === event) &&
-      Object.entries(marks).every(([name, value]) => Reflect.get(last, name) === value);
-    return same ? last : (this.#last = Object.assign(values, marks));
-  };
 }
 
-/** A Stream is the subscription of all components with the same topic and options. */
-class Stream {
+// src/event.js
+function eventOf(topic, { event = "message", data: text = "", id = "", key, remove, delta }) {
+  const type = event === "freshet.gap" ? "gap" : event;
+  return { topic, type, data: parseOrKeep(text), text, id, key, removed: !!remove, ...delta && { delta } };
+}
+function parseOrKeep(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
+}
+
+// src/react/stream.js
+import { follow } from "./freshet.js";
+var MOST_KEYS = 1e3;
+var LONGEST_FILTER = 6e3;
+var streams = /* @__PURE__ */ new Set();
+var unsettled = /* @__PURE__ */ new Set();
+function place(view) {
+  if (!unsettled.size) queueMicrotask(settle);
+  unsettled.add(view);
+}
+function settle() {
+  const views = [...unsettled];
+  unsettled.clear();
+  const active = views.filter((view) => view.isActive);
+  for (const view of active) {
+    const stream = view.previous?.stream;
+    view.previous = void 0;
+    if (stream) stream.add(view);
+    else if (view.stream && !view.stream.has(view)) view.detach();
+  }
+  for (const view of views) {
+    if (!view.isActive) view.stream?.remove(view);
+  }
+  const asking = /* @__PURE__ */ new Map();
+  for (const view of active) {
+    if (view.stream) continue;
+    const { token } = view.options;
+    const mustAsk = typeof token === "function";
+    const candidates = mustAsk ? asking.get(token) ?? [] : [...streams];
+    let stream = candidates.find((each) => each.id === view.id && each.status !== "refused");
+    if (!stream) {
+      stream = new Stream(
+        view.id,
+        /** @type {string} */
+        view.topic
+      );
+      if (mustAsk) asking.set(token, [...candidates, stream]);
+    }
+    stream.add(view);
+  }
+}
+var Stream = class {
+  id;
   /** @type {Following | undefined} */
   following;
   /** @type {TopicState["status"]} */
@@ -108,135 +96,334 @@ class Stream {
   reason;
   /** @type {unknown} from invalid options; the components throw it */
   error;
-
-  /** @type {Map<View, () => void>} */
-  #views = new Map();
+  #topic;
+  /** @type {Set<View>} */
+  #views = /* @__PURE__ */ new Set();
   /** @type {Set<string>} that following has */
-  #keys = new Set();
-  #updating = false;
-
+  #keys = /* @__PURE__ */ new Set();
+  #isUpdating = false;
+  /** @type {string | undefined} see loginOf; undefined while it is not known */
+  #login;
+  #hasAsked = false;
+  #isRefreshing = false;
+  #asks = 0;
+  /** As in follow, the answers to earlier asks than this one are outdated. */
+  #oldestValid = 0;
   /**
    * @param {string} id
    * @param {string} topic
    */
   constructor(id, topic) {
     this.id = id;
-    this.topic = topic;
-    streams.set(id, this);
+    this.#topic = topic;
+    streams.add(this);
   }
-
-  /**
-   * @param {View} view
-   * @param {() => void} notify
-   */
-  add(view, notify) {
-    this.#views.set(view, notify);
+  /** @param {View} view */
+  has(view) {
+    return this.#views.has(view);
+  }
+  /** @param {View} view */
+  add(view) {
+    view.stream = this;
+    this.#views.add(view);
     this.#updateSoon();
-    return () => {
-      this.#views.delete(view);
-      this.#updateSoon();
-    };
   }
-
+  /** @param {View} view */
+  remove(view) {
+    this.#views.delete(view);
+    view.detach();
+    if (this.#views.size) this.#updateSoon();
+    else this.#close();
+  }
   /** @param {string[]} keys */
   covers(keys) {
-    return keys.every((key) => this.#keys.has(key) || [...this.#keys].some((pattern) => matchesPrefix(pattern, key)));
+    return keys.every((key) => this.#keys.has(key) || covers([...this.#keys], key));
   }
-
-  // All effects of a commit make one request, also those that strict mode repeats.
+  refresh() {
+    if (this.#isRefreshing) return;
+    this.#isRefreshing = true;
+    queueMicrotask(() => this.#isRefreshing = false);
+    this.#oldestValid = this.#asks;
+    this.#login = void 0;
+    for (const view of this.#views) view.distrustLast();
+    this.following?.refresh();
+    this.#notify();
+  }
+  #close() {
+    this.following?.close();
+    this.following = void 0;
+    streams.delete(this);
+  }
   #updateSoon() {
-    if (this.#updating) return;
-    this.#updating = true;
+    if (this.#isUpdating) return;
+    this.#isUpdating = true;
     queueMicrotask(() => {
-      this.#updating = false;
+      this.#isUpdating = false;
       try {
-        this.#update();
+        if (this.#views.size) this.#update();
       } catch (error) {
         this.error = error;
       }
       this.#notify();
     });
   }
-
   #update() {
-    const views = [...this.#views.keys()];
-    if (!views.length) {
-      this.following?.close();
-      streams.delete(this.id);
-      return;
-    }
-    const all = new Set(views.flatMap((view) => view.keys));
-    const filter = `${new URLSearchParams({ keys: [...all].join("_") })}`; // follow leaves commas unescaped
-    if (all.size > MOST_KEYS || filter.length > LONGEST_FILTER) all.add("*");
-    const keys = all.has("*") ? ["*"] : [...all];
-    if (!this.following || (this.status === "ended" && !this.covers(keys))) {
+    const views = [...this.#views];
+    const keys = unionOf(views);
+    const isWhole = keys[0] === "*";
+    if (!this.following) {
       const initial = views.find((view) => view.page && keys.every((key) => view.keys.includes(key)))?.page;
-      this.#start({ ...views[0].options, initial, keys: all.has("*") ? undefined : keys });
-    } else if (this.status === "ended") {
-      return;
-    } else if (!all.has("*") || !this.#keys.has("*")) {
+      this.#start({ ...views[0].options, initial, keys: isWhole ? void 0 : keys });
+    } else if (!isWhole || !this.#keys.has("*")) {
       this.following.setKeys(keys);
     }
     this.#keys = new Set(keys);
   }
-
   /** @param {Options} options */
   #start(options) {
-    for (const name of /** @type {const} */ (["token", "login"])) {
-      if (typeof options[name] !== "function") continue;
-      options[name] = () => /** @type {any} */ (this.#views.keys().next().value?.options[name])?.();
-    }
-    this.status = "connecting";
-    this.following = follow(this.topic, options).on("status", (status, reason) => {
-      [this.status, this.reason] = [status, reason];
+    if (typeof options.token === "function") options.token = () => this.#askForToken();
+    if (options.login) options.login = () => [...this.#views][0]?.options.login?.();
+    this.following = follow(this.#topic, options).on("status", (status, reason) => {
+      this.status = status;
+      this.reason = reason;
+      queueMicrotask(() => this.#notify());
     });
     this.following.subscribe(() => this.#notify());
   }
-
-  #notify() {
-    for (const notify of this.#views.values()) notify();
+  /** Asks every component's function, and keeps the components whose login is that of the first. */
+  async #askForToken() {
+    const views = [...this.#views];
+    const ask = this.#asks++;
+    const tokens = await tokensOf(views);
+    const [token] = tokens;
+    if (ask < this.#oldestValid) return token;
+    this.#oldestValid = ask;
+    const login = loginOf(token);
+    const logins = new Map(views.map((view, i) => [view, loginOf(tokens[i])]));
+    const isUnchanged = login === this.#login;
+    for (const view of [...this.#views]) {
+      const own = logins.get(view) ?? (isUnchanged || !this.#hasAsked ? login : void 0);
+      if (own !== void 0) view.setLogin(own);
+      if (own === login) continue;
+      this.remove(view);
+      place(view);
+    }
+    this.#login = token || !this.#hasAsked ? login : void 0;
+    setTimeout(() => this.#notify());
+    if (!this.#hasAsked) {
+      this.#hasAsked = true;
+      this.#merge();
+      await new Promise((resolve) => setTimeout(resolve));
+    }
+    return token;
   }
+  /** Hands the views to another stream with the same login, if there is one. */
+  #merge() {
+    for (const other of streams) {
+      const isTwin = other !== this && other.id === this.id && other.#login === this.#login;
+      if (!isTwin || other.status === "refused") continue;
+      for (const view of this.#views) other.add(view);
+      this.#views.clear();
+      return this.#close();
+    }
+  }
+  #notify() {
+    for (const view of this.#views) view.notify();
+  }
+};
+function unionOf(views) {
+  const keys = [...new Set(views.flatMap((view) => view.keys))];
+  const length = encodeURIComponent(keys.join("_")).length;
+  const isTooLong = keys.length > MOST_KEYS || length > LONGEST_FILTER;
+  return isTooLong || keys.includes("*") ? ["*"] : keys;
+}
+function tokensOf(views) {
+  const answers = /* @__PURE__ */ new Map();
+  const ask = async ({ options: { token } }) => {
+    if (!answers.has(token)) answers.set(token, Promise.resolve().then(
+      /** @type {() => Token} */
+      token
+    ));
+    const answer = await answers.get(token);
+    return typeof answer === "string" ? answer : void 0;
+  };
+  return Promise.all(views.map(ask));
 }
 
-/**
- * @param {string} pattern
- * @param {string} key
- */
-const matchesPrefix = (pattern, key) => pattern.endsWith("*") && key.startsWith(pattern.slice(0, -1));
-
-/**
- * Copies the values of keys. It scans only for a prefix, since each row of a long list may have a View.
- * @param {Values} values
- * @param {string[]} keys
- * @param {Map<string, Event>} into
- */
-function select(values, keys, into = new Map()) {
+// src/react/view.js
+var overtaken = /* @__PURE__ */ new WeakSet();
+var View = class {
+  /** Equal for views whose topic and options are equal. */
+  id;
+  topic;
+  keys;
+  /** @type {Options} of the component's last render */
+  options;
+  /** @type {Stream | undefined} */
+  stream;
+  /** @type {View | undefined} the component's earlier view, until this one is placed */
+  previous;
+  /** Whether React is subscribed. It is not while an Activity is hidden. */
+  isActive = false;
+  notify = () => {
+  };
+  #refresh;
+  /** @type {Page | undefined} */
+  #page;
+  /** @type {TopicState} the page's values */
+  #rendered;
+  /** @type {TopicState} */
+  #last;
+  /** @type {string | undefined} see loginOf; undefined until the token function has answered */
+  #login;
+  /** Whether the last values may be shown while the stream loads. */
+  #keepsLast = true;
+  /**
+   * @param {{ id: string, topic: string | null, keys: string[], options: Options, refresh: () => void }} request
+   * @param {Page | null | undefined} initial
+   * @param {View | undefined} previous
+   */
+  constructor({ id, topic, keys, options, refresh }, initial, previous) {
+    this.id = id;
+    this.topic = topic;
+    this.keys = keys;
+    this.options = options;
+    this.#refresh = refresh;
+    const isSameTopic = previous?.topic === topic;
+    const page = topic && !isSameTopic && initial?.events.every((event) => event.topic === topic) ? initial : void 0;
+    this.#page = page;
+    this.#rendered = this.#unconnected(valuesOf(page), !!page?.partial, !page || !!page.more);
+    this.#last = this.page ? this.#rendered : this.#unconnected(/* @__PURE__ */ new Map(), false, true);
+    if (isSameTopic && hasSameLogin(previous.options, options)) {
+      this.#last = this.#unconnected(previous.#last, previous.#last.partial, true);
+      this.#login = previous.#login;
+      this.#keepsLast = previous.#keepsLast;
+    }
+    if (previous?.id === id) {
+      this.previous = previous;
+      this.stream = previous.stream;
+    }
+  }
+  /** The rendered page, if a stream may still start from it. */
+  get page() {
+    return this.#page && !overtaken.has(this.#page) ? this.#page : void 0;
+  }
+  /** @param {() => void} notify */
+  subscribe = (notify) => {
+    if (!this.topic) return () => {
+    };
+    this.notify = notify;
+    this.isActive = true;
+    place(this);
+    return () => {
+      this.isActive = false;
+      place(this);
+    };
+  };
+  /** Returns what a server renders, and hydration must repeat. */
+  readRendered = () => {
+    if (!this.stream) this.#last = this.#rendered;
+    return this.#rendered;
+  };
+  /** Returns the same object until something changes for these keys. */
+  read = () => {
+    const { stream, keys } = this;
+    if (stream?.error) throw stream.error;
+    if (!stream?.following) return this.#last;
+    const { status, reason } = stream;
+    const live = stream.following.state();
+    const last = this.#last;
+    if (this.#page && !live.stale) overtaken.add(this.#page);
+    const wasLoaded = this.#keepsLast && !last.loading && last.status !== "connecting" && keys.every((key) => live.has(key));
+    const loading = !wasLoaded && status !== "refused" && (!!live.loading || !stream.covers(keys));
+    const showsLast = loading && this.#keepsLast;
+    if (!loading) this.#keepsLast = true;
+    const values = select(live, keys, new Map(showsLast ? last : []));
+    const marks = { partial: live.partial || showsLast && last.partial, stale: live.stale, loading, status, reason };
+    if (!isSame(last, values, marks)) this.#last = Object.assign(values, marks, { refresh: this.#refresh });
+    return this.#last;
+  };
+  /** @param {string} login of the token that the component's function has just returned */
+  setLogin(login) {
+    if (this.#login !== void 0 && login !== this.#login) this.distrustLast();
+    this.#login = login;
+  }
+  /** Shows only what the stream has from now on, because the login may be another. */
+  distrustLast() {
+    this.#keepsLast = false;
+  }
+  /** Keeps the last values, as stale ones, for the time when the view gets a stream again. */
+  detach() {
+    const last = this.#last;
+    this.stream = void 0;
+    this.#last = this.#keepsLast ? this.#unconnected(last, last.partial, last.loading) : this.#unconnected(/* @__PURE__ */ new Map(), false, true);
+    this.notify();
+  }
+  /**
+   * @param {Values} values
+   * @param {boolean} partial
+   * @param {boolean} loading
+   * @returns {TopicState}
+   */
+  #unconnected(values, partial, loading) {
+    const marks = { partial, stale: true, loading: loading && !!this.topic, status: "connecting" };
+    return Object.assign(select(values, this.keys, /* @__PURE__ */ new Map()), marks, { refresh: this.#refresh });
+  }
+};
+function hasSameLogin({ token: earlier }, { token: later }) {
+  if (!earlier) return true;
+  if (typeof earlier === "function" || typeof later === "function") return typeof earlier === typeof later;
+  return loginOf(earlier) === loginOf(later);
+}
+function isSame(state, values, marks) {
+  const hasSameMarks = Object.entries(marks).every(([name, value]) => Reflect.get(state, name) === value);
+  return hasSameMarks && values.size === state.size && [...values].every(([key, event]) => state.get(key) === event);
+}
+function select(values, keys, into) {
   for (const pattern of keys) {
     for (const key of pattern.endsWith("*") ? values.keys() : [pattern]) {
       const event = values.get(key);
-      if (event && (key === pattern || matchesPrefix(pattern, key))) into.set(key, event);
+      if (event && matches(pattern, key)) into.set(key, event);
     }
   }
   return into;
 }
-
-/**
- * Returns the state that follow makes of a page.
- * @param {Page} [page]
- */
 function valuesOf(page) {
-  /** @type {Map<string, Event>} */
-  const values = new Map();
-  for (const { topic, id, event: type = "message", key, remove, data: text } of page?.events ?? []) {
-    if (!key) continue;
-    let data = text;
-    try {
-      data = JSON.parse(text);
-    } catch {
-      // It is plain text.
-    }
-    if (remove) values.delete(key);
-    else values.set(key, { topic, type, data, text, id, key, removed: false });
+  const values = /* @__PURE__ */ new Map();
+  for (const item of page?.events ?? []) {
+    if (!item.key) continue;
+    if (item.remove) values.delete(item.key);
+    else values.set(item.key, eventOf(item.topic, item));
   }
   return values;
 }
+
+// src/react/index.js
+var useTopic = (topic, options = {}) => {
+  const { keys, initial, ...shared } = { ...options, from: options.from ?? "state" };
+  const id = streamIDOf(topic, shared);
+  const filter = keys ? filterOf(keys) : ["*"];
+  const committed = useRef(
+    /** @type {View | undefined} */
+    void 0
+  );
+  const refresh = useMemo(() => () => committed.current?.stream?.refresh(), []);
+  const view = useMemo(
+    () => new View({ id, topic, keys: filter, options: shared, refresh }, initial, committed.current),
+    [id, JSON.stringify(filter)]
+  );
+  const state = useSyncExternalStore(view.subscribe, view.read, view.readRendered);
+  useEffect(() => {
+    view.options = shared;
+    committed.current = view;
+  });
+  return state;
+};
+function streamIDOf(topic, options) {
+  const given = Object.entries(options).filter(([, value]) => value != null);
+  given.sort(([a], [b]) => a < b ? -1 : 1);
+  return JSON.stringify([topic, given], (_, value) => typeof value === "function" || value);
+}
+export {
+  useTopic
+};

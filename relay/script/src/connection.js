@@ -1,0 +1,207 @@
+import { loginOf, userOf } from "./claims.js";
+import { restore } from "./delta.js";
+import { parseOrKeep } from "./event.js";
+import { topicIndexOf } from "./ids.js";
+import { joinKeys } from "./keys.js";
+import { Login } from "./login.js";
+import { Policy } from "./policy.js";
+import { canStream, openSSE } from "./sse.js";
+import { urlOf } from "./subscription.js";
+import { openWebSocket } from "./websocket.js";
+
+/**
+ * @import { Options, Status } from "../freshet.js"
+ * @import { Occasion } from "./login.js"
+ * @import { Timer } from "./policy.js"
+ * @import { Replica } from "./replica.js"
+ * @import { Block, Link, Outcome, Subscription } from "./types.js"
+ */
+
+/**
+ * @typedef {object} Owner
+ * @property {(blocks: Block[], isCurrent: () => boolean) => void} receive applies blocks to the
+ *   replica, for as long as their connection is current
+ * @property {(status: Status, reason?: string) => void} report
+ * @property {(reason: string) => void} reportDelay a reconnect is taking too long to count as live
+ * @property {() => void} loggedIn the token may have changed
+ * @property {() => void} changed the replica has changed
+ */
+
+/** A Connection is a tab's own stream, across reconnects. It carries out what its Policy decides. */
+export class Connection {
+  policy;
+  login;
+
+  #subscription;
+  #replica;
+  #owner;
+  #transport;
+  /** @type {Link | undefined} */
+  #link;
+  /** @type {Map<Timer, ReturnType<typeof setTimeout>>} */
+  #timers = new Map();
+
+  /**
+   * @param {Subscription} subscription
+   * @param {Options} options
+   * @param {Replica} replica
+   * @param {Owner} owner
+   */
+  constructor(subscription, options, replica, owner) {
+    this.#subscription = subscription;
+    this.#replica = replica;
+    this.#owner = owner;
+    this.#transport = transportOf(subscription);
+    this.login = new Login(options);
+    const segment = this.#transport === openSSE ? subscription.segment : undefined;
+    this.policy = new Policy({ ...subscription, segment }, this.login, {
+      connect: (segment) => this.#connect(segment),
+      disconnect: () => this.#disconnect(),
+      logIn: (occasion) => this.#logIn(occasion),
+      report: owner.report,
+      reportDelay: owner.reportDelay,
+      loggedIn: owner.loggedIn,
+      discard: () => {
+        replica.discard();
+        owner.changed();
+      },
+      setTimer: (timer, ms) => this.#setTimer(timer, ms),
+      clearTimer: (timer) => clearTimeout(this.#timers.get(timer)),
+      now: () => Date.now(),
+      random: () => Math.random(),
+    });
+  }
+
+  /**
+   * Tells the relay of the replica's new keys.
+   * @param {boolean} wasFiltered if not, a WebSocket would send no values for added keys
+   */
+  updateKeys(wasFiltered) {
+    const { keys = [], added } = this.#replica;
+    this.#replica.expectAdded();
+    const getsValues = !this.#replica.giveUpAdded() && (wasFiltered || !added.length);
+    if (this.policy.isOpen && this.#link?.setKeys && getsValues) this.#link.setKeys(keys);
+    else this.policy.reconnect();
+  }
+
+  /** @param {string} [segment] */
+  #connect(segment) {
+    const { id, keys, added, topics } = this.#replica;
+    const { withCredentials, delta } = this.#subscription;
+    const bases = delta ? topics.map(() => new Map()) : undefined;
+    this.#replica.expectAdded();
+    this.#replica.doubtAdded();
+    try {
+      const url = urlOf(this.#subscription, keys, { segment, last_event_id: id, added: joinKeys(added) });
+      this.#link = this.#transport(
+        { url, token: this.login.token, withCredentials },
+        {
+          receive: (blocks) => this.#receive(blocks, bases),
+          end: (outcome) => this.#end(outcome, id),
+        },
+      );
+    } catch (error) {
+      // The page has yet to add its listeners.
+      const link = { close() {} };
+      this.#link = link;
+      Promise.resolve().then(() => this.#link === link && this.#end({ kind: "failed", reason: `${error}` }, id));
+    }
+  }
+
+  #disconnect() {
+    this.#link?.close();
+    this.#link = undefined;
+  }
+
+  /**
+   * @param {Block[]} blocks
+   * @param {Map<string, string>[] | undefined} bases of deltas, for each topic
+   */
+  #receive(blocks, bases) {
+    const link = this.#link;
+    const isCurrent = () => this.#link === link;
+    /** @type {Outcome | undefined} */
+    let failure;
+    let count = 0;
+    this.policy.heard();
+    for (const block of blocks) {
+      failure = this.#inspect(block, bases);
+      if (failure) break;
+      count++;
+    }
+    if (count) this.#owner.receive(blocks.slice(0, count), isCurrent);
+    if (!isCurrent()) return;
+    if (failure) this.#end(failure, this.#replica.id);
+    else if (this.#replica.giveUpAdded()) this.policy.reconnect();
+  }
+
+  /**
+   * Restores a block's value, and tells the policy what concerns it.
+   * @param {Block} block
+   * @param {Map<string, string>[] | undefined} bases
+   * @returns {Outcome | undefined} if the connection must end before this block
+   */
+  #inspect(block, bases) {
+    if (bases && !restore(block, bases[topicIndexOf(block.id, bases.length)])) {
+      return { kind: "failed", reason: "a delta has another base" }; // after a resume its key comes whole
+    }
+    if (block.retry) this.policy.told(block.retry);
+    if (block.event === "freshet.open") this.policy.opened();
+    if (block.event !== "freshet.auth") return undefined;
+    const notice = parseOrKeep(block.data ?? "");
+    if (notice.reason === "expired") return { kind: "refused", status: 401, reason: "the login is invalid or has expired" };
+    this.policy.expires(notice.reason === "expires" ? Math.max(notice.in ?? 0, 1) * 1e3 : 0);
+    return undefined;
+  }
+
+  /**
+   * @param {Outcome} outcome
+   * @param {string | undefined} requestedID
+   */
+  #end(outcome, requestedID) {
+    if (outcome.kind === "ended" && this.#replica.giveUpAdded(true)) return this.policy.reconnect();
+    const { id, hasEnded } = this.#replica;
+    const { canRenew, token } = this.login;
+    if (outcome.kind === "closed" && hasEnded && this.policy.isOpen) outcome = { kind: "ended" };
+
+    // A client that resumes has had a login, and its page may be renewing that. Only a fixed token is lost.
+    const awaitsRenewal = outcome.status === 401 && !!requestedID && (canRenew || !token);
+    if (awaitsRenewal) outcome = { ...outcome, kind: "failed" };
+
+    if (outcome.isUnstreamed && !this.#subscription.transport && globalThis.WebSocket) this.#transport = openWebSocket;
+    this.policy.ended(outcome, id !== requestedID);
+  }
+
+  /** @param {Occasion} occasion */
+  #logIn(occasion) {
+    /** @type {Parameters<Login["ask"]>[1]} */
+    const answered = (previous, isCookie) => {
+      const { token } = this.login;
+      const isOtherUser = !!previous && (!token || userOf(token) !== userOf(previous));
+      const isOtherPlan = previous ? loginOf(token) !== loginOf(previous) : occasion === "refresh";
+      if (isOtherUser) this.#replica.discard();
+      else if (isOtherPlan) this.#replica.doubtValues();
+      this.#owner.changed();
+      this.policy.loggedIn(isCookie || token !== previous);
+    };
+    this.login.ask(occasion, answered, (reason) => this.policy.loginFailed(reason));
+  }
+
+  /**
+   * @param {Timer} timer
+   * @param {number} ms
+   */
+  #setTimer(timer, ms) {
+    clearTimeout(this.#timers.get(timer));
+    const elapse = () => this.policy.elapsed(timer, this.#transport === openSSE);
+    this.#timers.set(timer, setTimeout(elapse, ms));
+  }
+}
+
+/** @param {Subscription} subscription */
+function transportOf({ transport }) {
+  const hasWebSocket = !!globalThis.WebSocket;
+  if (transport === "websocket" && !hasWebSocket) throw new TypeError('transport "websocket" needs a global WebSocket');
+  const usesWebSocket = transport ? transport === "websocket" : hasWebSocket && !canStream();
+  return usesWebSocket ? openWebSocket : openSSE;
+}

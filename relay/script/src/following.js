@@ -1,0 +1,306 @@
+import { Connection } from "./connection.js";
+import { filterOf } from "./keys.js";
+import { Listeners } from "./listeners.js";
+import { observePage } from "./page.js";
+import { Replica } from "./replica.js";
+import { Snapshots } from "./snapshots.js";
+import { urlOf } from "./subscription.js";
+import { canShare, Tabs } from "./tabs.js";
+
+/**
+ * @import { Options, State, Status } from "../freshet.js"
+ * @import { Listener } from "./listeners.js"
+ * @import { Tab } from "./tabs.js"
+ * @import { Block, Subscription } from "./types.js"
+ */
+
+// All times are in ms.
+const NOTIFICATION_DELAY = 16;
+const RECOVERY_DELAY = 2e3; // for a new connection to repeat that a source is down
+const HEAD_TIMEOUT = 6e3;
+
+const CHANGE = "freshet.change"; // the type of subscribe's listeners
+
+/** A Following is what follow returns. It feeds a Replica from its own Connection or another tab's. */
+export class Following {
+  // static after construction
+  #subscription;
+  #options;
+  #replica;
+  #snapshots;
+  #connection;
+  #listeners = new Listeners();
+
+  /** @type {Tabs | undefined} */
+  #tabs;
+  /** @type {(() => void) | undefined} set unless it is closed or its status is final */
+  #stopObserving;
+  #isSuspended = false;
+  #isClosed = false;
+  /** @type {string | undefined} of the status */
+  #reason;
+
+  /** The revision of the snapshots that subscribers were last told of, or will be. */
+  #notified;
+  /** @type {{ notification?: ReturnType<typeof setTimeout>, recovery?: ReturnType<typeof setTimeout> }} */
+  #timers = {};
+
+  /**
+   * @param {Subscription} subscription
+   * @param {Options} options
+   */
+  constructor(subscription, options) {
+    this.#subscription = subscription;
+    this.#options = { ...options };
+    this.#replica = new Replica(subscription, options);
+    this.#snapshots = new Snapshots(this.#replica);
+    this.#connection = new Connection(subscription, options, this.#replica, {
+      receive: (blocks, isCurrent) => this.#receive(blocks, isCurrent),
+      report: (status, reason) => this.#setStatus(status, reason),
+      reportDelay: (reason) => this.#snapshots.status === "live" && this.#setStatus("waiting", reason),
+      loggedIn: () => this.#arrange(),
+      changed: () => this.#changed(),
+    });
+    urlOf(subscription, this.#replica.keys); // throws if a name is no valid Unicode
+    this.#notified = options.initial ? "" : this.#snapshots.revision;
+    this.#observe();
+    this.#arrange();
+    this.#changed();
+  }
+
+  /**
+   * @param {string} type
+   * @param {Listener} listener
+   */
+  on(type, listener) {
+    this.#listeners.add(type, listener);
+    return this;
+  }
+
+  /**
+   * @param {string} type
+   * @param {Listener} listener
+   */
+  off(type, listener) {
+    this.#listeners.remove(type, listener);
+    return this;
+  }
+
+  /** @param {(state: State) => void} listener */
+  subscribe = (listener) => {
+    this.#replica.keepsValues = true;
+    return this.#listeners.add(CHANGE, () => listener(this.state()));
+  };
+
+  /** @param {string} [topic] */
+  state = (topic) => this.#snapshots.of(topic);
+
+  /** @param {Iterable<string>} keys */
+  setKeys(keys) {
+    const filter = filterOf(keys);
+    urlOf(this.#subscription, filter); // as in the constructor
+    const wasFiltered = !!this.#replica.keys;
+    if (this.#isClosed || !this.#replica.setKeys(filter)) return;
+    this.#connection.updateKeys(wasFiltered);
+    if (this.#snapshots.status === "ended" && this.#replica.isLoading) this.#revive();
+    else this.#arrange();
+    this.#changed();
+  }
+
+  refresh = () => {
+    if (this.#isClosed) return;
+    const { login, policy } = this.#connection;
+    login.invalidate();
+    policy.refresh();
+    this.#snapshots.isRefreshing = true;
+    this.#revive();
+    this.#changed();
+  };
+
+  close() {
+    this.#isClosed = true;
+    this.#listeners.clear();
+    if (!this.#snapshots.isFinal) this.#snapshots.status = "waiting"; // the values are stale from now on
+    this.#finish();
+  }
+
+  // Where the blocks come from.
+
+  /** Joins the tabs that have this subscription and token, or else reads alone. */
+  #arrange() {
+    if (!this.#stopObserving || this.#isSuspended) return;
+    const { policy, login } = this.#connection;
+    const identity = this.#identity();
+    if (identity && identity === this.#tabs?.identity) return;
+    this.#leaveTabs();
+    if (identity) this.#tabs = new Tabs(identity, !!login.token, this.#asTab());
+    if (this.#snapshots.isRefreshing && !login.token) this.#tabs?.askToReconnect(); // all tabs have the new cookies
+    // A tab that has shown nothing yet waits for the leader. Any other must not pause.
+    if (identity && !this.#snapshots.status) policy.stop();
+    else policy.start();
+  }
+
+  /** Returns what tabs must have in common to share a stream, or undefined if this one cannot now. */
+  #identity() {
+    const { policy, login } = this.#connection;
+    const { keys, added } = this.#replica;
+    const { withCredentials, segment, transport } = this.#subscription;
+    const mayShare = (this.#options.share ?? true) && canShare();
+    if (!mayShare || added.length || policy.awaitsLogin) return undefined;
+    const url = urlOf(this.#subscription, keys, { segment, transport });
+    return JSON.stringify([url, !this.#options.login, !withCredentials, login.token]);
+  }
+
+  /** @returns {Tab} */
+  #asTab() {
+    const { policy } = this.#connection;
+    const { after, initial } = this.#options;
+    const startsLive = this.#subscription.from === "live" && !after && !initial;
+    return {
+      replica: this.#replica,
+      status: () => ({ status: this.#snapshots.status, reason: this.#reason }),
+      backlog: () => this.#replica.backlog(startsLive),
+      isReading: () => policy.isOpen,
+      read: () => policy.start(),
+      reconnect: () => policy.reconnect(),
+      follow: ({ status, reason }, blocks, isCurrent) => {
+        policy.stop();
+        this.#snapshots.isRefreshing = false;
+        if (status) this.#setStatus(status, reason);
+        this.#apply(blocks, isCurrent);
+      },
+      isPublic: async () => {
+        const url = urlOf(this.#subscription, this.#replica.keys);
+        const response = await fetch(url, { method: "HEAD", credentials: "omit", signal: AbortSignal.timeout(HEAD_TIMEOUT) });
+        return response.ok && !response.redirected;
+      },
+    };
+  }
+
+  /** Goes on after a final status. */
+  #revive() {
+    this.#observe();
+    this.#arrange();
+    if (this.#snapshots.isFinal) this.#setStatus("waiting");
+  }
+
+  #leaveTabs() {
+    this.#tabs?.leave();
+    this.#tabs = undefined;
+  }
+
+  #pause() {
+    this.#leaveTabs();
+    this.#connection.policy.stop();
+  }
+
+  #finish() {
+    this.#pause();
+    this.#connection.login.invalidate();
+    this.#stopObserving?.();
+    this.#stopObserving = undefined;
+    this.#isSuspended = false;
+    clearTimeout(this.#timers.recovery);
+    this.#timers.recovery = undefined;
+  }
+
+  #observe() {
+    const check = () => {
+      this.#tabs?.askToReconnect();
+      this.#connection.policy.reconnect();
+    };
+    this.#stopObserving ??= observePage({
+      check,
+      offline: () => {
+        check(); // the relay may be on this machine
+        this.#setStatus("waiting", "the device is offline");
+      },
+      suspend: () => {
+        this.#isSuspended = true;
+        this.#pause();
+        this.#setStatus("waiting");
+      },
+      resume: () => {
+        if (!this.#isSuspended) return;
+        this.#isSuspended = false;
+        this.#arrange();
+      },
+    });
+  }
+
+  // What the page is told.
+
+  /**
+   * Takes blocks of this tab's own stream.
+   * @param {Block[]} blocks
+   * @param {() => boolean} isCurrent
+   */
+  #receive(blocks, isCurrent) {
+    const wasAdding = this.#replica.added.length > 0;
+    this.#tabs?.announce({ blocks });
+    this.#apply(blocks, isCurrent);
+    if (!isCurrent()) return;
+    if (wasAdding && !this.#replica.added.length) this.#arrange();
+    this.#tabs?.advanced();
+  }
+
+  /**
+   * @param {Block[]} blocks
+   * @param {() => boolean} isCurrent false once a listener has ended their stream
+   */
+  #apply(blocks, isCurrent) {
+    for (const block of blocks) {
+      if (!isCurrent()) break;
+      const event = this.#replica.apply(block);
+      if (event) this.#listeners.emit(event.type, event);
+      if (block.event === "freshet.open") {
+        this.#snapshots.isRefreshing = false;
+        this.#setStatus("live");
+      }
+    }
+    this.#awaitRecovery();
+    this.#changed();
+  }
+
+  /** Takes a source to be up if a new connection does not say soon that it is still down. */
+  #awaitRecovery() {
+    const timers = this.#timers;
+    if (!this.#replica.topics.some((topic) => topic.isOutageInDoubt)) {
+      clearTimeout(timers.recovery);
+      timers.recovery = undefined;
+    } else if (this.#snapshots.status === "live" && !this.#isClosed) {
+      timers.recovery ??= setTimeout(() => {
+        timers.recovery = undefined;
+        this.#apply(this.#replica.recoveries(new Date()), () => this.#snapshots.status === "live");
+      }, RECOVERY_DELAY);
+    }
+  }
+
+  /**
+   * @param {Status} status
+   * @param {string} [reason]
+   */
+  #setStatus(status, reason) {
+    const snapshots = this.#snapshots;
+    if (this.#isClosed || status === snapshots.status) return;
+    snapshots.status = status;
+    this.#reason = reason;
+    if (snapshots.isFinal) {
+      snapshots.isRefreshing = false;
+      this.#finish(); // other tabs find out for themselves
+    }
+    this.#changed();
+    this.#tabs?.announce();
+    this.#listeners.emit("status", status, reason);
+  }
+
+  /** Tells the subscribers soon, if a state has changed. */
+  #changed() {
+    if (this.#timers.notification || this.#isClosed || this.#snapshots.revision === this.#notified) return;
+    this.#timers.notification = setTimeout(() => {
+      this.#timers.notification = undefined;
+      this.#notified = this.#snapshots.revision;
+      this.#listeners.emit(CHANGE);
+    }, NOTIFICATION_DELAY);
+  }
+}

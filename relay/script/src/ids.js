@@ -1,0 +1,35 @@
+// All that the script reads from ids. Otherwise they are opaque.
+
+/**
+ * Returns the index of a block's topic. On a stream of several topics, each id begins with it.
+ * @param {string | undefined} id
+ * @param {number} topics
+ */
+export function topicIndexOf(id, topics) {
+  return (topics > 1 && parseInt(id ?? "")) || 0;
+}
+
+/**
+ * Returns a text that is equal for two clients if, and only if, the same blocks follow for both.
+ * It is undefined for ids that repeat within a snapshot or around a gap.
+ * @param {string | undefined} id
+ * @param {number} topics
+ */
+export function placeOf(id, topics) {
+  if (!id || /~(state|gap)/.test(id)) return undefined;
+  return topics > 1 ? id.replace(/^\d+\./, "") : id;
+}
+
+/** @param {string} id */
+export function isInSnapshot(id) {
+  return id.includes("~state");
+}
+
+/**
+ * Reports whether an id is before the first event of a topic's log.
+ * @param {string} id
+ * @param {number} index of the topic
+ */
+export function isAtStartOfLog(id, index) {
+  return /^[^~]*-0(~|$)/.test(id.split(",")[index]);
+}

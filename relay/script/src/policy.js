@@ -1,0 +1,307 @@
+// When to connect, renew, wait and give up. A Policy does no I/O: it is told what has happened, and
+// calls its Effects.
+//
+//	idle ─▶ login ─▶ opening ─▶ open ─▶ idle, if ended or refused
+//	          ▲        │         │
+//	          ├────────┴─────────┤      at once: next segment, new login, new keys, check
+//	          └───── backoff ◀───┘      after a failure
+//
+// The phase "login" is skipped unless a login is due. A reconnect "at once" leaves the status as it
+// is, unless it takes longer than GRACE.
+
+import { Backoff } from "./backoff.js";
+import { Renewal } from "./renewal.js";
+import { Segments } from "./segments.js";
+
+/**
+ * @import { Status } from "../freshet.js"
+ * @import { Occasion } from "./login.js"
+ * @import { Outcome, Subscription } from "./types.js"
+ * @typedef {"phase" | "grace" | "renewal"} Timer
+ */
+
+/**
+ * @typedef {object} Effects
+ * @property {(segment?: string) => void} connect is answered by heard, opened, expires and ended
+ * @property {() => void} disconnect does nothing without a connection
+ * @property {(occasion: Occasion) => void} logIn is answered by loggedIn or loginFailed, or never
+ * @property {(status: Status, reason?: string) => void} report may call the Policy, so it comes last
+ * @property {(reason: string) => void} reportDelay the grace is over
+ * @property {() => void} loggedIn comes before the connection with that login, and may call stop
+ * @property {() => void} discard drops the values, which the login may not read
+ * @property {(timer: Timer, ms: number) => void} setTimer replaces that timer; answered by elapsed
+ * @property {(timer: Timer) => void} clearTimer
+ * @property {() => number} now in ms
+ * @property {() => number} random in [0, 1)
+ */
+
+/**
+ * @typedef {object} Credentials
+ * @property {boolean} canRenew the page has given a function for login or token
+ * @property {boolean} asksFirst token is a function
+ * @property {string} [token] the current bearer token
+ */
+
+// All times are in ms.
+const SILENCE = 45e3; // without a byte, after which a connection is dead
+const FIRST_BYTE = 6e3; // for a response to begin; it doubles while none does, up to SILENCE
+const LOGIN_TIMEOUT = 10e3;
+const NEXT_SEGMENT = 1e3; // a shorter retry marks the regular end of a segment
+const GRACE = 2e3;
+const HURRY_PAUSE = 1e3; // between reconnects at the end of a login
+
+/** How often a revoked token is replaced before the refusal is final. The page may have cached it. */
+const REVOKED_RETRIES = 5;
+
+const SILENT = `the connection was silent for ${SILENCE / 1e3} s`;
+const NO_RESPONSE = "the relay's response has not arrived";
+
+export class Policy {
+  // static after construction
+  #effects;
+  #credentials;
+  #backoff;
+  #renewal;
+  #segments;
+
+  /** @type {"idle" | "login" | "opening" | "open" | "backoff"} */
+  #phase = "idle";
+  #firstByte = FIRST_BYTE;
+  #openedAt = 0;
+  #heardAt = 0;
+  #isSegmentComplete = false;
+  #isInGrace = false;
+  #lastHurry = -Infinity;
+
+  /** @type {Occasion | undefined} why the page must be asked before the next connection */
+  #dueLogin;
+  /** How often the login was rejected since the last stream. */
+  #denials = 0;
+  /** The relay has announced the end of this connection's login. */
+  #isExpiring = false;
+  /** No stream has opened since refresh(). */
+  #isRefreshed = false;
+
+  /**
+   * @param {Subscription} subscription
+   * @param {Credentials} credentials
+   * @param {Effects} effects
+   */
+  constructor(subscription, credentials, effects) {
+    this.#effects = effects;
+    this.#credentials = credentials;
+    this.#backoff = new Backoff(effects.random);
+    this.#renewal = new Renewal(effects);
+    this.#segments = new Segments(subscription);
+    if (credentials.asksFirst) this.#dueLogin = "first";
+  }
+
+  /** Whether it is not known yet who the user is. */
+  get awaitsLogin() {
+    return this.#dueLogin === "first" || this.#dueLogin === "refresh";
+  }
+
+  get isOpen() {
+    return this.#phase === "open";
+  }
+
+  // What the page wants.
+
+  start() {
+    if (this.#phase === "idle") this.#hurry();
+  }
+
+  stop() {
+    this.#phase = "idle";
+    this.#effects.disconnect();
+    this.#effects.clearTimer("phase");
+    this.#endGrace();
+    this.#renewal.cancel();
+  }
+
+  /** Replaces the connection, or ends the wait for the next one. */
+  reconnect() {
+    if (this.#phase === "idle" || this.#phase === "login") return;
+    // Timers stand still while a device sleeps.
+    const hasSlept = this.isOpen && this.#effects.now() - this.#heardAt > SILENCE;
+    this.#hurry();
+    if (hasSlept) this.#effects.reportDelay(SILENT);
+  }
+
+  /** Has the next connection use a new login. Call start afterwards. */
+  refresh() {
+    this.stop();
+    this.#dueLogin = "refresh";
+    this.#isRefreshed = true;
+    this.#denials = 0;
+    this.#backoff.reset();
+  }
+
+  // What the page's functions did.
+
+  /** @param {boolean} mayDiffer false if the token is the same as before */
+  loggedIn(mayDiffer) {
+    if (!this.#dueLogin && !mayDiffer) return;
+    this.#dueLogin = undefined;
+    this.#renewal.cancel();
+    this.#effects.loggedIn();
+    if (this.#phase !== "idle") this.#hurry();
+  }
+
+  /** @param {string} reason */
+  loginFailed(reason) {
+    if (this.#phase === "login") this.#fail(reason);
+  }
+
+  // What the connection did.
+
+  heard() {
+    this.#heardAt = this.#effects.now();
+    this.#effects.setTimer("phase", SILENCE);
+  }
+
+  /** @param {number} retry the relay's delay for a reconnect */
+  told(retry) {
+    // The short delay at the end of a segment must never become the delay after a failure.
+    this.#isSegmentComplete = this.isOpen && !!this.#segments.length && retry < NEXT_SEGMENT;
+    if (!this.#isSegmentComplete) this.#backoff.tell(retry);
+  }
+
+  opened() {
+    this.#phase = "open";
+    this.#openedAt = this.#effects.now();
+    this.#denials = 0;
+    this.#isRefreshed = false;
+    this.#backoff.reset();
+    this.#endGrace();
+    if (!this.#segments.length) this.#firstByte = FIRST_BYTE;
+  }
+
+  /** @param {number} left ms until the relay ends the stream, for the sake of its login */
+  expires(left) {
+    this.#isExpiring = true;
+    if (this.#credentials.canRenew && left > 0) this.#renewal.begin(left);
+  }
+
+  /**
+   * @param {Outcome} outcome
+   * @param {boolean} hasAdvanced whether the last id differs from the one that was requested
+   */
+  ended(outcome, hasAdvanced) {
+    const { kind, status, reason, retry } = outcome;
+    const now = this.#effects.now();
+    if (retry !== undefined) this.#backoff.tell(retry);
+    if (kind === "ended") return this.#finish("ended");
+    if (this.#isRefreshed && (status === 401 || status === 403)) this.#effects.discard();
+    const callsForLogin = status === 401 && this.#credentials.canRenew;
+    if (kind === "refused" || callsForLogin) return this.#rejected(outcome);
+
+    // A segment that leads to itself would be a loop on a cached response.
+    if (this.#isSegmentComplete && hasAdvanced) {
+      this.#segments.completed(now - this.#openedAt);
+      return this.#hurry();
+    }
+    if (this.#isExpiring && Math.abs(now - this.#lastHurry) > HURRY_PAUSE) {
+      this.#lastHurry = now;
+      return this.#hurry();
+    }
+    this.#fail(reason);
+  }
+
+  /**
+   * @param {Timer} timer
+   * @param {boolean} mayBeBuffered whether the transport is one that proxies can hold back
+   */
+  elapsed(timer, mayBeBuffered) {
+    if (timer === "renewal") return this.#renewal.ask();
+    if (timer === "grace") {
+      this.#isInGrace = false;
+      return this.#effects.reportDelay(this.#phase === "login" ? "login or token has not returned" : NO_RESPONSE);
+    }
+    switch (this.#phase) {
+      case "backoff":
+        return this.#attempt();
+      case "login":
+        return this.#fail(`login or token did not return within ${LOGIN_TIMEOUT / 1e3} s`);
+      case "open":
+        return this.#fail(SILENT);
+      case "opening":
+        this.#firstByte = Math.min(2 * this.#firstByte, SILENCE);
+        if (mayBeBuffered && this.#segments.fallBack()) return this.#wait(0, NO_RESPONSE);
+        return this.#fail(NO_RESPONSE);
+    }
+  }
+
+  // The transitions.
+
+  #hurry() {
+    if (!this.#isInGrace) this.#effects.setTimer("grace", GRACE + this.#segments.longestDelay);
+    this.#isInGrace = true;
+    this.#attempt();
+  }
+
+  #endGrace() {
+    this.#isInGrace = false;
+    this.#effects.clearTimer("grace");
+  }
+
+  #attempt() {
+    this.#effects.disconnect();
+    this.#isExpiring = false;
+    this.#isSegmentComplete = false;
+    if (this.#dueLogin) {
+      this.#phase = "login";
+      this.#effects.setTimer("phase", LOGIN_TIMEOUT);
+      this.#effects.logIn(this.#dueLogin);
+    } else {
+      this.#phase = "opening";
+      this.#effects.setTimer("phase", this.#firstByte + this.#segments.longestDelay);
+      this.#effects.connect(this.#segments.length);
+    }
+  }
+
+  /** @param {Outcome} outcome a refusal, or a failure with 401 */
+  #rejected({ kind, status, reason = "" }) {
+    const { canRenew, token } = this.#credentials;
+    const isRevoked = status === 403 && reason.includes("revoked");
+    if (!canRenew) return this.#finish("refused", reason);
+
+    const denials = this.#denials++;
+    const mayPass = kind === "failed" || (status === 401 && reason.includes("expired"));
+    const deservesRenewal = isRevoked ? denials < REVOKED_RETRIES : status === 401 && (denials === 0 || mayPass);
+    if (!deservesRenewal) {
+      if (status === 401 || status === 403) this.#effects.discard();
+      return this.#finish("refused", reason);
+    }
+    this.#dueLogin = "renewal";
+    if (denials === 0) return this.#hurry();
+    if (token) return this.#wait(this.#backoff.forToken(denials - 1), reason);
+    this.#fail(reason);
+  }
+
+  /** @param {string} [reason] */
+  #fail(reason) {
+    this.#wait(this.#backoff.afterFailure(!!this.#segments.length), reason);
+  }
+
+  /**
+   * @param {number} ms
+   * @param {string} [reason]
+   */
+  #wait(ms, reason) {
+    this.#phase = "backoff";
+    this.#effects.disconnect();
+    this.#endGrace();
+    this.#effects.setTimer("phase", ms);
+    this.#effects.report("waiting", reason);
+  }
+
+  /**
+   * @param {"ended" | "refused"} status
+   * @param {string} [reason]
+   */
+  #finish(status, reason) {
+    this.stop();
+    this.#effects.report(status, reason);
+  }
+}

@@ -1,0 +1,261 @@
+import { Backlog } from "./backlog.js";
+import { eventOf } from "./event.js";
+import { isAtStartOfLog, isInSnapshot, topicIndexOf } from "./ids.js";
+import { covers, filterOf, joinKeys, matches } from "./keys.js";
+
+/**
+ * @import { Event, Options, Page } from "../freshet.js"
+ * @import { Block, Subscription } from "./types.js"
+ */
+
+/**
+ * @typedef {object} Topic
+ * @property {string} name
+ * @property {number} index in the request
+ * @property {Map<string, Event>} values
+ * @property {number} version counts the changes of values
+ * @property {boolean} [isPartial]
+ * @property {boolean} [isAdding] the relay has yet to send the values of added keys
+ * @property {Set<string>} unconfirmed keys with a value that the relay will send again, if it still has one
+ * @property {Block} [outage] the block that said that the source is down
+ * @property {boolean} [isOutageInDoubt] a new connection has not repeated that block yet
+ * @property {Block} [end] the block that said that the topic has ended
+ */
+
+/** A Replica is what a client knows of its topics. It takes the relay's blocks, and does no I/O. */
+export class Replica {
+  /** @type {Topic[]} */
+  topics;
+  /** @type {string | undefined} the place to resume */
+  id;
+  /** @type {string[] | undefined} the filter */
+  keys;
+  /** @type {string[]} the entries of keys whose values are still to come */
+  added = [];
+  /** Whether the topics' values are maintained. */
+  keepsValues;
+
+  #from;
+  #backlog;
+
+  /**
+   * @param {Subscription} subscription
+   * @param {Options} options
+   */
+  constructor({ topics, from }, { keys, initial, after }) {
+    this.topics = topics.map((name, index) => ({ name, index, values: new Map(), version: 0, unconfirmed: new Set() }));
+    this.id = initial?.id ?? after;
+    this.keys = keys ? filterOf(keys) : undefined;
+    this.keepsValues = from === "state" || !!keys || !!initial;
+    this.#from = from;
+    this.#backlog = new Backlog(from, !!this.id);
+    if (initial) this.#seed(initial);
+  }
+
+  get isLoading() {
+    return !this.id || isInSnapshot(this.id) || this.added.length > 0;
+  }
+
+  get hasEnded() {
+    return this.topics.every((topic) => topic.end);
+  }
+
+  /**
+   * Takes the stream's next block, and returns the event for the listeners, if there is one.
+   * @param {Block} block
+   */
+  apply(block) {
+    this.id = block.id ?? this.id;
+    if (block.data === undefined || block.isUnwanted) return undefined;
+    return this.#deliver(block);
+  }
+
+  /**
+   * Replaces the filter, and reports whether it has changed.
+   * @param {string[]} keys
+   */
+  setKeys(keys) {
+    if (this.keys && joinKeys(this.keys) === joinKeys(keys)) return false;
+    const unfiltered = this.keepsValues ? ["*"] : [];
+    const known = this.keys?.filter((key) => !this.added.includes(key)) ?? unfiltered;
+    const startsOver = !this.id && this.#from !== "live";
+    this.added = startsOver ? [] : keys.filter((key) => !covers(known, key));
+    this.keys = keys;
+    this.keepsValues = true;
+    if (this.#from !== "state") this.#backlog.abandon();
+    for (const topic of this.topics) this.#dropValues(topic, keys);
+    return true;
+  }
+
+  /** Notes that the relay has been asked for the added keys. */
+  expectAdded() {
+    for (const topic of this.topics) topic.isAdding = true;
+  }
+
+  /** Notes that a request has the parameter "added". The relay skips the history of those keys, removals too. */
+  doubtAdded() {
+    for (const topic of this.topics) {
+      const held = this.added.length ? [...topic.values.keys()] : [];
+      for (const key of held) if (covers(this.added, key)) topic.unconfirmed.add(key);
+    }
+  }
+
+  /**
+   * Stops waiting for the added keys of ended topics, of which the relay sends nothing more. Only a
+   * new snapshot has their values.
+   * @param {boolean} [haveAllEnded]
+   * @returns {boolean} true if the stream must start over
+   */
+  giveUpAdded(haveAllEnded) {
+    if (!this.added.length) return false;
+    const lacking = this.topics.filter((topic) => topic.isAdding && (topic.end || haveAllEnded));
+    if (lacking.length && this.#from === "state") {
+      this.#startOver();
+      return true;
+    }
+    for (const topic of lacking) {
+      topic.isPartial = true;
+      this.#finishAdding(topic);
+    }
+    return false;
+  }
+
+  /** Drops all values, because the login may not read them. A snapshot is then requested anew. */
+  discard() {
+    for (const topic of this.topics) this.#dropValues(topic);
+    if (this.#from === "state") this.#startOver();
+    else this.#backlog.abandon();
+  }
+
+  /** Notes that the login may allow other keys. The relay corrects that only with from=state. */
+  doubtValues() {
+    if (this.#from === "state") return;
+    for (const topic of this.topics) topic.isPartial ||= topic.values.size > 0;
+  }
+
+  /**
+   * Returns the blocks that end the outages in doubt. The relay repeats an outage at the start of
+   * each connection, but not a recovery that happened in between.
+   * @param {Date} now
+   * @returns {Block[]}
+   */
+  recoveries(now) {
+    return this.topics
+      .filter((topic) => topic.isOutageInDoubt)
+      .map(({ name, index }) => ({
+        event: "freshet.source",
+        data: JSON.stringify({ topic: name, status: "up", since: now }),
+        id: this.topics.length > 1 ? this.id?.replace(/^\d+/, `${index}`) : this.id,
+      }));
+  }
+
+  /**
+   * Returns the blocks that bring a new tab to this place, or undefined if they are not known.
+   * @param {boolean} isLive whether this stream began with new events, as that tab's would
+   */
+  backlog(isLive) {
+    const blocks = isLive ? [] : this.#backlog.blocks();
+    return blocks?.concat(this.topics.flatMap(({ outage, end }) => [outage ?? [], end ?? []].flat()));
+  }
+
+  #startOver() {
+    this.id = undefined;
+    this.added = [];
+    this.#backlog = new Backlog(this.#from, false);
+    for (const topic of this.topics) topic.end = undefined;
+  }
+
+  /** @param {Page} page */
+  #seed({ events, partial, more }) {
+    const { keys, topics } = this;
+    for (const event of events) {
+      if (!keys || covers(keys, event.key ?? "")) this.#deliver(event);
+    }
+    for (const topic of topics) topic.isPartial = partial;
+    if (!keys || more) return;
+
+    // The page may be of other keys.
+    /** @type {(topic: Topic, pattern: string) => boolean} */
+    const has = ({ values }, pattern) => values.has(pattern) || [...values.keys()].some((key) => matches(pattern, key));
+    const known = keys.filter((pattern) => topics.every((topic) => has(topic, pattern)));
+    this.added = keys.filter((pattern) => !covers(known, pattern));
+  }
+
+  /** @param {Block} block */
+  #deliver(block) {
+    const topic = this.topics[topicIndexOf(block.id, this.topics.length)];
+    const event = eventOf(topic.name, block);
+    const { data } = event;
+    switch (block.event) {
+      case "freshet.auth":
+        return undefined;
+      case "freshet.open":
+        for (const each of this.topics) each.isOutageInDoubt = !!each.outage;
+        return undefined;
+      case "freshet.keys":
+        if (data.partial) {
+          topic.isPartial = true;
+          this.#backlog.abandon();
+        }
+        for (const key of topic.unconfirmed) this.#dropValue(topic, key);
+        this.#finishAdding(topic);
+        return undefined;
+      case "freshet.source": {
+        const wasDown = !!topic.outage;
+        const isDown = data.status === "down";
+        topic.outage = isDown ? block : undefined;
+        topic.isOutageInDoubt = false;
+        return isDown === wasDown ? undefined : event;
+      }
+      case "freshet.end": {
+        const isRepeated = !!topic.end; // every connection repeats it
+        topic.end = block;
+        return isRepeated ? undefined : event;
+      }
+      case "freshet.gap":
+        // The values are of another log, and no snapshot comes before this one's first event.
+        if (data.reason === "unknown" && isAtStartOfLog(event.id, topic.index)) this.#dropValues(topic);
+        break;
+      case "freshet.state":
+        topic.isPartial = data.partial;
+        this.#dropValues(topic);
+        break;
+    }
+    topic.end = undefined;
+    this.#backlog.add(block, topic.index, topic.values.size > 0);
+    if (event.key && this.keepsValues) {
+      if (event.removed) topic.values.delete(event.key);
+      else topic.values.set(event.key, event);
+      topic.unconfirmed.delete(event.key);
+      topic.version++;
+    }
+    return event;
+  }
+
+  /** @param {Topic} topic */
+  #finishAdding(topic) {
+    topic.isAdding = false;
+    if (!this.topics.some((each) => each.isAdding)) this.added = [];
+  }
+
+  /**
+   * @param {Topic} topic
+   * @param {string[]} except
+   */
+  #dropValues(topic, except = []) {
+    for (const key of topic.values.keys()) {
+      if (!covers(except, key)) this.#dropValue(topic, key);
+    }
+  }
+
+  /**
+   * @param {Topic} topic
+   * @param {string} key
+   */
+  #dropValue(topic, key) {
+    topic.values.delete(key);
+    topic.unconfirmed.delete(key);
+    topic.version++;
+    this.#backlog.remove(topic.index, key);
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * @import { State, Status } from "../freshet.js"
+ * @import { Replica, Topic } from "./replica.js"
+ * @typedef {Required<Pick<State, "partial" | "stale" | "loading">>} Marks
+ */
+
+/** Snapshots has what state() returns: immutable copies of a replica's values, with their marks. */
+export class Snapshots {
+  /** @type {Status | undefined} undefined until the first attempt has a result */
+  status;
+  /** Whether the values are of the login before refresh(). */
+  isRefreshing = false;
+
+  #replica;
+  /** @type {Map<Topic, { revision: string, state: State }>} */
+  #copies = new Map();
+
+  /** @param {Replica} replica */
+  constructor(replica) {
+    this.#replica = replica;
+  }
+
+  get isFinal() {
+    return this.status === "ended" || this.status === "refused";
+  }
+
+  /** A text that changes with the state of any topic. */
+  get revision() {
+    return this.#replica.topics.map((topic) => this.#revisionOf(topic)).join();
+  }
+
+  /**
+   * Returns the same object until something changes.
+   * @param {string} [name] of the topic; by default the first
+   */
+  of(name) {
+    const topic = this.#replica.topics.find((each) => !name || each.name === name);
+    if (!topic) throw new RangeError(`${name} is not followed`);
+    const revision = this.#revisionOf(topic);
+    const copy = this.#copies.get(topic);
+    if (copy?.revision === revision) return copy.state;
+    const state = Object.assign(new Map(topic.values), this.#marksOf(topic));
+    this.#copies.set(topic, { revision, state });
+    return state;
+  }
+
+  /** @param {Topic} topic */
+  #revisionOf(topic) {
+    return `${topic.version} ${this.status} ${Object.values(this.#marksOf(topic))}`;
+  }
+
+  /**
+   * @param {Topic} topic
+   * @returns {Marks}
+   */
+  #marksOf(topic) {
+    const isCurrent = this.status === "live" || this.status === "ended";
+    return {
+      partial: !!topic.isPartial,
+      stale: !isCurrent || !!topic.outage,
+      loading: this.isRefreshing || (!this.isFinal && this.#replica.isLoading),
+    };
+  }
+}

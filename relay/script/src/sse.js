@@ -1,0 +1,98 @@
+// The transport for Server-Sent Events. It uses fetch, since EventSource can send no token, and
+// hides statuses and the fields key and remove.
+
+import { outcomeOf } from "./refusal.js";
+
+/** @import { Block, Outcome, Receiver, Request, Transport } from "./types.js" */
+
+/** React Native's fetch returns a response only when it is complete. */
+export function canStream() {
+  return !!globalThis.TextDecoderStream && !!globalThis.Response && "body" in Response.prototype;
+}
+
+/** @type {Transport} */
+export function openSSE(request, receiver) {
+  const controller = new AbortController();
+  const { signal } = controller;
+  /** @type {Receiver["receive"]} */
+  const receive = (blocks) => {
+    if (!signal.aborted) receiver.receive(blocks);
+  };
+  read(request, signal, receive)
+    .catch((error) => /** @type {Outcome} */ ({ kind: "failed", reason: `${error}` }))
+    .then((outcome) => {
+      if (!signal.aborted) receiver.end(outcome);
+    });
+  return { close: () => controller.abort() };
+}
+
+/**
+ * Returns the options of fetch that carry a login.
+ * @param {Request} request
+ * @param {string} accept
+ * @returns {RequestInit}
+ */
+export function fetchOptionsOf({ token, withCredentials }, accept) {
+  return {
+    headers: { Accept: accept, ...(token && { Authorization: `Bearer ${token}` }) },
+    credentials: withCredentials ? "include" : "same-origin",
+  };
+}
+
+/**
+ * @param {Request} request
+ * @param {AbortSignal} signal
+ * @param {Receiver["receive"]} receive
+ * @returns {Promise<Outcome>}
+ */
+async function read(request, signal, receive) {
+  const response = await fetch(request.url, { ...fetchOptionsOf(request, "text/event-stream"), signal });
+  const isStream = response.status === 200 && response.headers.get("Content-Type")?.startsWith("text/event-stream");
+  if (!isStream) return outcomeOf(response, request.url);
+
+  const parser = new Parser();
+  if (!response.body?.getReader) {
+    receive(parser.parse(await response.text()));
+    return { kind: "closed", isUnstreamed: true };
+  }
+  const reader = response.body.getReader();
+  const decoder = new TextDecoder();
+  while (!signal.aborted) {
+    const { done, value } = await reader.read();
+    if (done) break;
+    receive(parser.parse(decoder.decode(value, { stream: true })));
+  }
+  return { kind: "closed" };
+}
+
+/** A Parser reads a relay's event stream, whose lines end with a line feed. */
+export class Parser {
+  #rest = "";
+  /** @type {Record<string, string>} */
+  #fields = {};
+
+  /**
+   * Returns the blocks that a text completes.
+   * @param {string} text
+   */
+  parse(text) {
+    const lines = text.split("\n");
+    lines[0] = this.#rest + lines[0];
+    this.#rest = lines.pop() ?? "";
+    /** @type {Block[]} */
+    const blocks = [];
+    for (const line of lines) {
+      if (!line) {
+        blocks.push(this.#fields);
+        this.#fields = {};
+        continue;
+      }
+      const [prefix, name] = /^(\w*):? ?/.exec(line) ?? [""];
+      const value = line.slice(prefix.length);
+      if (name === "retry") blocks.push({ retry: parseInt(value) || undefined });
+      else if (name === "data" && "data" in this.#fields) this.#fields.data += `\n${value}`;
+      else if (name) this.#fields[name] = value;
+    }
+    return blocks;
+  }
+}

@@ -1,0 +1,232 @@
+// Tabs with the same subscription and token share a stream. The leader, which holds a Web Lock,
+// broadcasts what it reads. A new tab gets the leader's backlog. A tab that is at another id reads
+// its own stream until the two meet.
+//
+// The ids of streams with different grants differ, so such tabs never meet.
+
+import { placeOf } from "./ids.js";
+
+/**
+ * @import { Status } from "../freshet.js"
+ * @import { Replica } from "./replica.js"
+ * @import { Block } from "./types.js"
+ */
+
+/**
+ * @typedef {object} Tab what Tabs needs of this tab
+ * @property {Replica} replica
+ * @property {() => { status?: Status, reason?: string }} status
+ * @property {() => Block[] | undefined} backlog for a new tab
+ * @property {() => boolean} isReading whether its own stream is open
+ * @property {() => void} read starts its own stream, unless it has one
+ * @property {() => void} reconnect
+ * @property {(news: News, blocks: Block[], isCurrent: () => boolean) => void} follow ends its own
+ *   stream, and takes the leader's status and blocks
+ * @property {() => Promise<boolean>} isPublic whether the subscription needs no login
+ */
+
+/**
+ * @typedef {object} News a message of the leader
+ * @property {number} term differs from leader to leader
+ * @property {string} [id] the leader's, before the blocks
+ * @property {Status} [status]
+ * @property {string} [reason]
+ * @property {Block[]} [blocks]
+ * @property {Block[] | false} [backlog] for new tabs; false = they must read their own stream
+ *
+ * @typedef {object} Question a message to the leader
+ * @property {undefined} [term]
+ * @property {boolean} [isNew] the tab wants the backlog
+ * @property {boolean} [reconnect]
+ */
+
+/** Change it with the messages: tabs with another version of the script then have their own leader. */
+const PROTOCOL = "freshet/2";
+
+const CHECK_INTERVAL = 2e3; // ms
+const MOST_SILENT_CHECKS = 3; // after more, the leader hangs and is replaced
+const MOST_RECENT = 1e3; // blocks of the leader that are kept to meet it
+
+export function canShare() {
+  return !!globalThis.navigator?.locks && !!globalThis.BroadcastChannel;
+}
+
+/** Tabs is this tab's membership among those with the same identity. */
+export class Tabs {
+  identity;
+
+  #tab;
+  /** @type {BroadcastChannel | undefined} */
+  #channel;
+  #left = new AbortController();
+  /** Whether this tab is known to be allowed what it would get from the leader. */
+  #isAdmitted;
+  /** Whether askToReconnect was called before there was a channel. */
+  #owesReconnect = false;
+  /** This tab's term while it leads, else 0. */
+  #term = 0;
+
+  /** @type {News | undefined} the leader's last */
+  #news;
+  /** @type {Block[] | undefined} the leader's last blocks; undefined while this tab follows it */
+  #recent = [];
+  #silentChecks = 0;
+  /** Ends the wait for the lock. */
+  #turn = new AbortController();
+
+  /**
+   * @param {string} identity
+   * @param {boolean} hasToken which is part of the identity. Cookies may have changed since the leader connected.
+   * @param {Tab} tab
+   */
+  constructor(identity, hasToken, tab) {
+    this.identity = identity;
+    this.#tab = tab;
+    this.#isAdmitted = hasToken || tab.isReading();
+    this.#join().catch(() => {
+      if (this.#hasLeft) return;
+      this.leave(); // this page may not use locks
+      tab.read();
+    });
+  }
+
+  leave() {
+    this.#term = 0;
+    this.#left.abort();
+    this.#turn.abort();
+    this.#channel?.close();
+    this.#channel = undefined;
+  }
+
+  /**
+   * Tells the other tabs, if this one leads, of its status and of blocks that it is about to apply.
+   * @param {Pick<News, "blocks" | "backlog">} [more]
+   */
+  announce(more) {
+    if (this.#term) this.#post({ term: this.#term, id: this.#tab.replica.id, ...this.#tab.status(), ...more });
+  }
+
+  /** Call it when this tab has applied blocks of its own stream. */
+  advanced() {
+    this.#isAdmitted ||= this.#tab.isReading();
+    this.#meet();
+  }
+
+  /** Has the leader, if that is another tab, replace its connection. */
+  askToReconnect() {
+    this.#owesReconnect = !this.#channel;
+    if (!this.#term) this.#post({ reconnect: true });
+  }
+
+  get #hasLeft() {
+    return this.#left.signal.aborted;
+  }
+
+  /** @param {News | Question} message */
+  #post(message) {
+    this.#channel?.postMessage(message);
+  }
+
+  #ask() {
+    this.#post({ isNew: !this.#tab.replica.id });
+  }
+
+  async #join() {
+    // Any script of the origin can list the locks, so the name must not reveal the token.
+    const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(this.identity));
+    const name = `${PROTOCOL} ${new Uint32Array(digest)}`;
+    if (!this.#isAdmitted && (await this.#isLedAndPublic(name).catch(() => false))) this.#isAdmitted = true;
+    if (this.#hasLeft) return;
+
+    this.#channel = new BroadcastChannel(name);
+    this.#channel.onmessage = ({ data }) => (data.term ? this.#hear(data) : this.#answer(data));
+    const checks = setInterval(() => this.#checkLeader(), CHECK_INTERVAL);
+    const left = new Promise((resolve) => this.#left.signal.addEventListener("abort", resolve));
+    left.then(() => clearInterval(checks));
+    if (!this.#isAdmitted) this.#tab.read();
+    if (this.#owesReconnect) this.askToReconnect();
+    this.#ask();
+
+    while (!this.#hasLeft) {
+      this.#turn = new AbortController();
+      const options = this.#silentChecks > MOST_SILENT_CHECKS ? { steal: true } : { signal: this.#turn.signal };
+      try {
+        await navigator.locks.request(name, options, () => this.#lead(left));
+      } catch (error) {
+        // This tab has stopped waiting, or another has stolen the lock.
+        this.#term = 0;
+        if (/** @type {Error} */ (error).name !== "AbortError") throw error;
+      }
+    }
+  }
+
+  /** @param {string} lock */
+  async #isLedAndPublic(lock) {
+    const { held = [] } = await navigator.locks.query();
+    return held.some(({ name }) => name === lock) && this.#tab.isPublic();
+  }
+
+  /** @param {Promise<unknown>} left releases the lock */
+  #lead(left) {
+    if (this.#hasLeft) return undefined;
+    this.#term = 1 + Math.random();
+    this.#news = undefined;
+    this.#recent = [];
+    this.#silentChecks = 0;
+    this.announce();
+    this.#tab.read();
+    return left;
+  }
+
+  #checkLeader() {
+    if (this.#term) return;
+    this.#silentChecks++;
+    if (this.#silentChecks > MOST_SILENT_CHECKS) this.#turn.abort();
+    else if (this.#silentChecks > 1 || !this.#tab.replica.id) this.#ask();
+  }
+
+  /** @param {Question} question */
+  #answer({ isNew, reconnect }) {
+    if (!this.#term) return;
+    if (reconnect) this.#tab.reconnect();
+    this.announce(isNew ? { backlog: this.#tab.backlog() ?? false } : undefined);
+  }
+
+  /** @param {News} news */
+  #hear(news) {
+    if (this.#term || this.#hasLeft) return;
+    const { term, id, blocks = [], backlog } = news;
+    if (term !== this.#news?.term) this.#recent = [{ id }];
+    this.#news = news;
+    this.#silentChecks = 0;
+    if (!this.#recent) return this.#follow(news, blocks);
+
+    const isNew = !this.#tab.replica.id;
+    if (isNew && backlog && this.#isAdmitted) return this.#follow(news, [...backlog, { id }]);
+    this.#recent = this.#recent.concat(blocks).slice(-MOST_RECENT);
+    if (this.#meet()) return;
+    if (!isNew || backlog === false) this.#tab.read();
+    else if (!blocks.length && this.#isAdmitted) this.#ask();
+  }
+
+  /** Switches to the leader's stream if that has passed this tab's place, and reports whether it did. */
+  #meet() {
+    const { id, topics } = this.#tab.replica;
+    const place = placeOf(id, topics.length);
+    const news = this.#news;
+    if (!place || !news || !this.#recent || !this.#isAdmitted || this.#hasLeft) return false;
+    if (news.status !== "live" && this.#tab.isReading()) return false;
+    const at = this.#recent.findIndex((block) => placeOf(block.id, topics.length) === place);
+    if (at >= 0) this.#follow(news, this.#recent.slice(at + 1));
+    return at >= 0;
+  }
+
+  /**
+   * @param {News} news
+   * @param {Block[]} blocks
+   */
+  #follow(news, blocks) {
+    this.#recent = undefined;
+    this.#tab.follow(news, blocks, () => !this.#hasLeft);
+  }
+}

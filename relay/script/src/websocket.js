@@ -1,0 +1,115 @@
+// The transport for WebSocket; see docs/reference/websocket.md.
+
+import { parseOrKeep } from "./event.js";
+import { covers, escapeKey } from "./keys.js";
+import { outcomeOf } from "./refusal.js";
+import { fetchOptionsOf } from "./sse.js";
+
+/** @import { Block, Outcome, Request, Transport } from "./types.js" */
+
+const NORMAL_CLOSURE = 1000;
+const ABNORMAL_CLOSURE = 1006;
+const HTTP_CLOSURES = 4000; // plus the status
+
+/** @type {Transport} */
+export function openWebSocket(request, receiver) {
+  const protocols = request.token ? ["freshet", `bearer.${encodeToken(request.token)}`] : [];
+  const socket = new WebSocket(`${request.url.replace(/^http/, "ws")}&heartbeat=true`, protocols);
+  /** @type {string[][]} the filters that the relay has yet to acknowledge */
+  const pending = [];
+  let hasMessages = false;
+  let isClosed = false;
+
+  /** @param {Outcome} outcome */
+  function end(outcome) {
+    if (!isClosed) receiver.end(outcome);
+  }
+
+  socket.onmessage = ({ data }) => {
+    if (isClosed) return;
+    hasMessages = true;
+    const message = parseOrKeep(data);
+    if (message?.event === "freshet.ack") pending.shift();
+    // The next request has the same keys, and the relay answers it with a refusal or a delay.
+    if (message?.event === "freshet.error") return end({ kind: "failed", reason: message.error?.detail });
+    receiver.receive(blocksOf(message, pending));
+  };
+  /** @param {{ code: number, reason?: string }} closure */
+  async function closed({ code, reason = "" }) {
+    socket.onclose = null;
+    if (isClosed) return;
+    // A client without an Origin, which no browser is, gets a refusal as a status that it cannot see.
+    const mayBeRefused = code === ABNORMAL_CLOSURE && !hasMessages && !globalThis.document;
+    const refusal = mayBeRefused && (await askOverHTTP(request).catch(() => undefined));
+    end(refusal || outcomeOfClosure(code, reason, hasMessages));
+  }
+  socket.onclose = closed;
+  // Some clients throw without a listener, and Node's has no close event after a failed handshake.
+  socket.onerror = () => {
+    if (!hasMessages && socket.onclose) closed({ code: ABNORMAL_CLOSURE });
+  };
+
+  return {
+    close() {
+      isClosed = true;
+      socket.close();
+    },
+    setKeys(keys) {
+      pending.push(keys);
+      socket.send(JSON.stringify({ keys: keys.map(escapeKey), ref: "keys" }));
+    },
+  };
+}
+
+/**
+ * A subprotocol is an HTTP token, which has no parentheses.
+ * @param {string} token
+ */
+function encodeToken(token) {
+  return encodeURIComponent(token).replace(/[()]/g, escape);
+}
+
+/**
+ * @param {Block} message
+ * @param {string[][]} pending filters, which the relay had not seen when it sent the message
+ * @returns {Block[]}
+ */
+function blocksOf(message, pending) {
+  const { id, event, key } = message ?? {};
+  if (id === undefined) return []; // a heartbeat or a reply
+  const isForOlderKeys = event === "freshet.keys" && pending.length > 0;
+  if (event === "freshet.progress" || isForOlderKeys) return [{ id }];
+  // If a later filter has the key again, the relay sends its value anew.
+  if (key && !pending.every((filter) => covers(filter, key))) return [{ ...message, isUnwanted: true }];
+  return [message];
+}
+
+/**
+ * @param {number} code
+ * @param {string} text
+ * @param {boolean} hasMessages
+ * @returns {Outcome}
+ */
+function outcomeOfClosure(code, text, hasMessages) {
+  const [prefix, delay] = /^retry=(\d+) ?/.exec(text) ?? [""];
+  const reason = text.slice(prefix.length) || `the WebSocket was closed with code ${code}`;
+  const retry = delay ? Number(delay) : undefined;
+  const status = code - HTTP_CLOSURES;
+  // A proxy that restarts may close normally too.
+  if (code === NORMAL_CLOSURE) return { kind: reason === "the topic has ended" ? "ended" : "closed" };
+  const isRefusal = !hasMessages && [400, 401, 403, 404, 410].includes(status);
+  return { kind: isRefusal ? "refused" : "failed", status, reason, retry };
+}
+
+/**
+ * Requests a JSON page of the same subscription, and returns its outcome if that is final.
+ * @param {Request} request
+ * @returns {Promise<Outcome | undefined>}
+ */
+async function askOverHTTP(request) {
+  const url = `${request.url.replace(/&added=[^&]*/, "")}&format=json&limit=1`;
+  const response = await fetch(url, fetchOptionsOf(request, "application/json"));
+  if (response.status !== 200) return outcomeOf(response, url);
+  const { ended, events } = await response.json();
+  return ended && !events.length ? { kind: "ended" } : undefined;
+}
