@@ -15,6 +15,7 @@ var keyScenarios = []scenario{
 	{name: "keys/escapes", play: playEscapes},
 	{name: "keys/change", play: playChange},
 	{name: "keys/while-disconnected", play: playChangeOffline},
+	{name: "keys/wider-prefix", play: playWiderPrefix},
 	{name: "keys/message-lost", play: playChangeLost},
 	{name: "keys/cut-among-values", play: playChangeCut},
 	{name: "keys/event-in-flight", play: playEventInFlight},
@@ -79,6 +80,20 @@ func playChangeOffline(s *stage) {
 		s.awaitChange(want)
 	})
 	s.shows("a key that it added while disconnected", want)
+}
+
+func playWiderPrefix(s *stage) {
+	s.start(rig.Settings{})
+	s.put(quotes, "fx/EUR", "1", "fx/USD", "2")
+	s.follow(command{Keys: []string{"fx/EUR"}})
+	s.shows("the keys that it asks for", values{"fx/EUR": "1"})
+	want := values{"fx/USD": "2"}
+	s.offline(func() {
+		s.remove(quotes, "fx/EUR")
+		s.setKeys("fx/*")
+		s.awaitChange(want)
+	})
+	s.shows("no removed key that an added prefix covers", want)
 }
 
 func playChangeLost(s *stage) {
