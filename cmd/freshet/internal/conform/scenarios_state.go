@@ -188,6 +188,11 @@ func playSourceOutage(s *stage) {
 	s.showsMarked("a topic as stale while its source is down", live, down...)
 	s.offline(func() { s.relay.SetSource(quotes, true) })
 	s.shows("no mark if the source has recovered while it was disconnected", quote, values{})
+
+	s.relay.SetSource(quotes, false)
+	s.showsMarked("a topic as stale while its source is down", live, down...)
+	s.end(quotes)
+	s.shows("no mark on the final values of a topic that has ended", quote, values{})
 }
 
 func playPartial(s *stage) {

@@ -26,6 +26,12 @@ import (
 	"freshet/relay/access"
 )
 
+// A page of Site may send its Token in Cookie.
+const (
+	Site   = "https://site.example"
+	Cookie = "session"
+)
+
 const publishToken = "the-publisher-of-the-rig"
 
 // A Network has the listeners of a rig.
@@ -69,7 +75,8 @@ func StartRelay(network Network, s Settings) (*Relay, error) {
 	config := relay.Config{
 		Logs:      logs,
 		Log:       log,
-		Access:    access.Config{Secret: secret, Publishers: []access.Publisher{{Token: publishToken}}},
+		Access:    access.Config{Secret: secret, Cookie: Cookie, Publishers: []access.Publisher{{Token: publishToken}}},
+		Origins:   []string{Site, "*"},
 		Limits:    relay.Limits{AddressShare: 1},
 		Heartbeat: s.Heartbeat,
 		Retry:     s.Retry,

@@ -177,6 +177,7 @@ class Client {
         break;
       case "freshet.end":
         topic.ended = true;
+        topic.down = false;
         if (!obeys("ended-keys")) this.unconfirmed.delete(name);
         if (this.unconfirmed.has(name)) this.connect();
         break;
