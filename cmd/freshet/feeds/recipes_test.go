@@ -42,6 +42,26 @@ var recipeSamples = map[string]struct{ sample, want string }{
 		`{"seq":1,"symbol":"A","levels":{"10":1}} {"seq":2,"type":"update","symbol":"A","levels":{"11":2}}
 		 {"seq":4,"type":"update","symbol":"A","levels":{"12":3}} {"seq":9,"symbol":"A","levels":{"13":4}}`,
 		`books A {"10":1}; books A {"10":1,"11":2}; gap books; books A {"13":4}`},
+	"Patches without whole values": {
+		`{"car":1,"changes":{"lap":2}} {"car":1,"changes":{"gear":3}}`, `cars 1 {"lap":2}; cars 1 {"lap":2,"gear":3}`},
+	"An order book": {
+		`{"type":"subscribed"} {"seq":7,"bids":[["99.50","2"],["9","1"]],"asks":[["100.5","1"]]}
+		 {"type":"diff","first":7,"last":7,"bids":[["99.5","9"]],"asks":[]}
+		 {"type":"diff","first":8,"last":9,"bids":[["99.5","3"],["9","0.0"]],"asks":[],"checksum":1040145383}
+		 {"type":"diff","first":10,"last":10,"bids":[["99.5","4"]],"asks":[],"checksum":1}
+		 {"type":"subscribed"} {"seq":12,"bids":[["98","1"]],"asks":[]}
+		 {"type":"diff","first":14,"last":14,"bids":[],"asks":[],"checksum":4066902620}`,
+		strings.ReplaceAll(`@bids:99.5 level {"price":"99.50","size":"2"}; @bids:9 level {"price":"9","size":"1"}; `+
+			`@asks:100.5 level {"price":"100.5","size":"1"}; @bids:99.5 level {"price":"99.5","size":"3"}; `+
+			`@bids:9 remove {"price":"9","size":"0.0"}; gap book/BTC-USD; @bids:98 level {"price":"98","size":"1"}; `+
+			`@asks:100.5 remove {"price":"100.5","size":"1"}; @bids:99.5 remove {"price":"99.5","size":"3"}; gap book/BTC-USD`, "@", "book/BTC-USD ")},
+	"A push that only says what to fetch": {
+		`{"type":"hello"} [{"id":1}] {"type":"changed","id":2} {"id":2} {"type":"hello"} [{"id":2}]`,
+		`matches 1 match {"id":1}; matches 2 match {"id":2}; matches 2 match {"id":2}; matches 1 remove {"id":1}`},
+	"GraphQL subscriptions": {
+		`{"type":"connection_ack"} {"type":"ping"} {"type":"next","payload":{"data":null,"errors":[{"message":"no"}]}}
+		 {"type":"next","id":"1","payload":{"data":{"game":{"score":1}}}}`,
+		`games/1 game {"score":1}`},
 	"Resuming from a cursor": {`{"kind":"post","time_us":5}`, `posts post {"kind":"post","time_us":5}`},
 	"Paging": {
 		`{"data":[{"id":1}],"pagination":{"has_more":true,"next_page":"?page=2"}} {"data":[{"id":2}],"pagination":{}}`,
@@ -69,7 +89,7 @@ func TestRecipes(t *testing.T) {
 		}
 		var got []string
 		trial := Trial{
-			Feed: feeds[0], Topic: "routes/1", Sample: strings.NewReader(c.sample), Dropped: func(string) {},
+			Feed: feeds[0], Topic: feeds[0].Prefix + "1", Sample: strings.NewReader(c.sample), Dropped: func(string) {},
 			Event: func(e sse.Event) {
 				if e.Remove {
 					e.Type = "remove"
