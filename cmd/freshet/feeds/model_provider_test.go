@@ -46,6 +46,8 @@ type modelProvider struct {
 	displaced, restarting, throttled time.Time // when these faults end
 	overlap                          int       // how much the next connection replays
 	promised                         time.Time // the end of the Retry-After that was sent
+
+	sideRequests
 }
 
 type modelConnection struct {
@@ -77,6 +79,9 @@ var providerFaults = []string{"freeze", "displace", "replay", "trim", "restart",
 func (p *modelProvider) suffer(fault string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.sideRequests.suffer(fault) {
+		return
+	}
 	switch now := time.Now(); fault {
 	case "freeze":
 		p.current.frozen = !p.polled // a poll has no connection that could freeze
@@ -142,7 +147,10 @@ func (p *modelProvider) read(ctx context.Context, c *modelConnection) (messages 
 		if q.spoiled {
 			q.Key = strings.Repeat("x", 300)
 		}
-		if m.Data, _ = json.Marshal(q); c.next%50 == 49 {
+		if m.Data, _ = json.Marshal(q); p.fetches {
+			m.Data = fmt.Appendf(nil, `{"quote":%d}`, c.next)
+		}
+		if c.next%50 == 49 {
 			m.Data = fmt.Appendf(nil, `[%s,{"error":"not entitled"}]`, m.Data)
 		}
 		if p.ids {
@@ -166,6 +174,9 @@ func (p *modelProvider) state(at time.Time) map[string]quote {
 
 // RoundTrip serves SSE, JSON values or polls.
 func (p *modelProvider) RoundTrip(r *http.Request) (*http.Response, error) {
+	if response := p.serveAside(r); response != nil {
+		return response, nil
+	}
 	c, refusal := p.connect(r.Header.Get("Last-Event-ID"))
 	if refusal != nil {
 		return refusal, nil

@@ -28,6 +28,10 @@ type abilities struct {
 	polled   bool
 	direct   bool // it is the origin.Transport, as a broker's client is
 	template bool
+
+	login     bool // its tokens expire
+	expiresIn bool // it says when
+	fetches   bool // a message only says where its quote is
 }
 
 const (
@@ -47,6 +51,10 @@ func TestModel(t *testing.T) {
 		{name: "sse with ids", ids: true}, {name: "sse"}, {name: "json", values: true}, {name: "poll", polled: true},
 		{name: "log", ids: true, direct: true}, {name: "socket", direct: true},
 		{name: "template with ids", ids: true, template: true}, {name: "polled template", polled: true, template: true},
+		{name: "poll with a login", polled: true, login: true},
+		{name: "polled template with expires_in", polled: true, template: true, login: true, expiresIn: true},
+		{name: "fetches with ids and expires_in", ids: true, fetches: true, login: true, expiresIn: true},
+		{name: "fetches with a login", fetches: true, login: true},
 	} {
 		for seed := range *modelSeeds {
 			t.Run(fmt.Sprint(a.name, " ", seed), func(t *testing.T) {
@@ -83,11 +91,18 @@ func newModel(t *testing.T, a abilities, seed uint64) *model {
 func (m *model) reload() {
 	a := m.provider.abilities
 	m.reloads++
-	feed := fmt.Sprintf(`max_message: %dMiB, event_key: "{k}", fail: {error: "*"}, event_timeout: %v`, m.reloads, modelEventTimeout)
-	if a.template {
-		feed += `, template: "http://o/{name}", prefix: m/`
-	} else {
-		feed += fmt.Sprintf(`, url: "http://o/", topic: ["all%d", "m/{t}"]`, m.renames)
+	feed := fmt.Sprintf(`max_message: %dMiB, fail: {error: "*"}, event_timeout: %v`, m.reloads, modelEventTimeout)
+	switch {
+	case a.fetches:
+		const program = `if $url then {topic: ["all%[1]d", "m/\(.t)"], key: .k, data: .} else .. | .quote? | numbers | {fetch: "?quote=\(.)"} end`
+		feed += fmt.Sprintf(`, url: "http://o/", topic: all%[1]d, prefix: m/, transform: '`+program+`'`, m.renames)
+	case a.template:
+		feed += `, event_key: "{k}", template: "http://o/{name}", prefix: m/`
+	default:
+		feed += fmt.Sprintf(`, event_key: "{k}", url: "http://o/", topic: ["all%d", "m/{t}"]`, m.renames)
+	}
+	if a.login {
+		feed += `, login: {url: "http://auth/"}, headers: {X-Token: "{login.t}"}`
 	}
 	if a.polled {
 		feed += ", poll: 5s"
@@ -125,7 +140,7 @@ func (m *model) failover() {
 
 func (m *model) play() {
 	m.run(10 * time.Second)
-	faults := slices.Concat(providerFaults, []string{"none"})
+	faults := append(m.provider.faults(), "none")
 	m.random.Shuffle(len(faults), func(i, k int) { faults[i], faults[k] = faults[k], faults[i] })
 	for _, fault := range faults {
 		m.note(fault)
@@ -151,6 +166,7 @@ func (m *model) play() {
 	}
 	m.checkLogs()
 	m.checkAttempts()
+	m.checkLogins()
 	if err := rest.Watch(time.Minute, m.counts); err != nil { // the provider has no more news
 		m.t.Error(err)
 	}
