@@ -20,14 +20,26 @@ const (
 	fetchBurst   = 100              // for all pulls of a feed
 	fetchRate    = 50               // per second, after the burst
 	fetchTimeout = 10 * time.Second // for one; or the idle timeout, if that is shorter
+)
 
-	// maxFetchBacklog is how long a pull may fetch without catching up with its messages. It has caught up
-	// when it has waited for new ones for caughtUpPause, in sum.
-	maxFetchBacklog = 20 * time.Second
-	caughtUpPause   = 10 * time.Millisecond
+// The age of a waiting message is unknown, so a pull estimates its backlog: the time that it has spent on
+// fetches, less a multiple of the time that it has waited for messages since.
+const (
+	backlogRelief   = 10               // that multiple
+	lateBacklog     = 3 * time.Second  // beyond it the feed counts as down, until there is no backlog
+	replayedBacklog = 5 * time.Second  // the least that is assumed at the first fetch after a resume
+	maxFetchBacklog = 20 * time.Second // beyond it the waiting messages are dropped
 )
 
 var errFetchBacklog = fmt.Errorf("messages have waited for fetches for more than %v", maxFetchBacklog)
+
+// A behindError is why a feed with a working connection counts as down.
+type behindError struct{}
+
+func (behindError) Error() string { return "messages wait for fetches, so the values are late" }
+
+// Behind tells Source.Health that the connection goes on.
+func (behindError) Behind() bool { return true }
 
 // A fetchingInterpreter is an Interpreter that requests URLs. If fetch fails, Interpret must return an
 // error, and of the message's outputs only the cursors.
@@ -37,10 +49,9 @@ type fetchingInterpreter interface {
 
 // fetches is what a pull knows about its fetches.
 type fetches struct {
-	base string // the URL of the connection
-
-	busy   time.Duration // spent on fetches since the pull last caught up
-	waited time.Duration // for messages, in that time
+	base      string // the URL of the connection
+	backlog   time.Duration
+	replaying bool // the connection has resumed, and has not fetched yet
 
 	// For the current message.
 	room        int   // bytes for more responses
@@ -50,13 +61,19 @@ type fetches struct {
 	abandoned uint64 // the digest of the last message with a place whose fetch has failed; 0 = none
 }
 
-// waitedFor counts time in which the origin had nothing to send.
-func (f *fetches) waitedFor(d time.Duration) {
-	f.waited += d
-	if f.waited >= caughtUpPause {
-		f.busy, f.waited = 0, 0
+// begin is called for each connection or poll. replays says that it continues where the last one ended.
+func (f *fetches) begin(base string, replays bool) {
+	f.base, f.replaying = base, replays
+	if !replays {
+		f.backlog = 0
 	}
 }
+
+// waitedFor counts time in which the origin had nothing to send.
+func (f *fetches) waitedFor(d time.Duration) { f.backlog = max(f.backlog-backlogRelief*d, 0) }
+
+// catchUpTime returns how long the pull must wait for messages to have no backlog.
+func (f *fetches) catchUpTime() time.Duration { return f.backlog / backlogRelief }
 
 // fetch returns the body of a URL for the current message.
 func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
@@ -130,8 +147,14 @@ func asHTTP(address string) *url.URL {
 // fetchInTime applies the limits of rate and time to a fetch.
 func (p *pull) fetchInTime(ctx context.Context, target string, own bool) (body []byte, err error) {
 	f, began := &p.fetches, time.Now()
-	defer func() { f.busy += time.Since(began) }()
-	left := maxFetchBacklog - f.busy
+	defer func() { f.backlog += time.Since(began) }()
+	if f.replaying {
+		f.backlog, f.replaying = max(f.backlog, replayedBacklog), false
+	}
+	if p.source.can.Poll == 0 {
+		p.health.fetching(f.backlog > lateBacklog)
+	}
+	left := maxFetchBacklog - f.backlog
 	ctx, cancel := context.WithTimeoutCause(ctx, left, errFetchBacklog)
 	defer cancel()
 	if wait := p.source.Throttle.left(p.url()); wait > 0 && (wait > left || sleep(ctx, wait) != nil) {

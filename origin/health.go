@@ -68,6 +68,9 @@ type link struct {
 	busy      bool  // messages are being committed, and may have an event
 	suspicion error // the provider's error, which no event has followed
 	suspected time.Time
+
+	behind     bool      // messages wait for fetches
+	caughtUpAt time.Time // when that ends, unless another fetch comes first
 }
 
 type attempts struct {
@@ -99,6 +102,15 @@ func (h *health) handled(now time.Time, heard bool) {
 	}
 }
 
+// fetching is called before each fetch. late says that its message has waited for others.
+func (h *health) fetching(late bool) {
+	h.link.caughtUpAt = time.Time{}
+	if late && !h.link.behind {
+		h.link.behind = true
+		h.fail(behindError{})
+	}
+}
+
 func (h *health) committed(now time.Time) {
 	h.lastEvent, h.starved, h.link.suspicion = now, nil, nil
 	h.works(now)
@@ -112,7 +124,7 @@ func (h *health) works(now time.Time) {
 		return
 	}
 	h.link.upAt = time.Time{}
-	if h.starved == nil && h.unmappable == nil {
+	if h.starved == nil && h.unmappable == nil && !h.link.behind {
 		h.reported = h.reported && h.down == nil
 		h.down, h.stall, h.link.worked = nil, noStall, true
 	}
@@ -166,7 +178,7 @@ func (h *health) timeouts() (starves, freezes, condemned time.Time) {
 // deadline returns when tick has something to do; zero = never.
 func (h *health) deadline() (first time.Time) {
 	starves, freezes, condemned := h.timeouts()
-	for _, at := range [...]time.Time{starves, freezes, condemned, h.link.upAt} {
+	for _, at := range [...]time.Time{starves, freezes, condemned, h.link.upAt, h.link.caughtUpAt} {
 		if !at.IsZero() && (first.IsZero() || at.Before(first)) {
 			first = at
 		}
@@ -181,6 +193,12 @@ func (h *health) tick(now time.Time) (disconnect error) {
 	if due(starves) {
 		h.starved = fmt.Errorf("no event came for event_timeout (%v)", h.event)
 		h.fail(h.starved)
+	}
+	if due(h.link.caughtUpAt) {
+		h.link.behind, h.link.caughtUpAt = false, time.Time{}
+		if h.link.suspicion == nil {
+			h.link.upAt = now
+		}
 	}
 	if due(h.link.upAt) {
 		h.works(now)

@@ -75,15 +75,31 @@ func (m *monitor) connected(disconnect context.CancelCauseFunc, whenUp func()) {
 	})
 }
 
-// received is called when messages have come, and handled when they are committed.
+// received is called when messages have come.
 func (m *monitor) received() {
 	if m.source.EventTimeout > 0 {
 		m.update(func(h *health, _ time.Time) { h.link.busy = true })
 	}
 }
 
-func (m *monitor) handled(heard bool) {
-	m.update(func(h *health, now time.Time) { h.handled(now, heard) })
+// handled is called when the messages are committed. catchUp is how long the connection must now be
+// without a fetch to have no backlog.
+func (m *monitor) handled(heard bool, catchUp time.Duration) {
+	m.update(func(h *health, now time.Time) {
+		h.handled(now, heard)
+		if h.link.behind {
+			h.link.caughtUpAt = now.Add(catchUp)
+		}
+	})
+}
+
+func (m *monitor) fetching(late bool) {
+	m.update(func(h *health, _ time.Time) {
+		if late && !h.link.behind && h.down == nil && m.source.mayExplain("behind", "", explainEvery) {
+			m.log.Warn("feed fell behind", "error", behindError{})
+		}
+		h.fetching(late)
+	})
 }
 
 func (m *monitor) committed() {

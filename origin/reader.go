@@ -63,7 +63,7 @@ func (p *pull) read(ctx, connection context.Context, r Reader) error {
 		if knowsBacklog && !log.Behind() && p.losses.open.len() > 0 {
 			p.caughtUp(backlogPause)
 		}
-		p.health.handled(size > 0)
+		p.health.handled(size > 0, p.fetches.catchUpTime())
 	}
 }
 

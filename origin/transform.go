@@ -106,7 +106,7 @@ func (p *pull) prepare(ctx context.Context, r Request) (_ Request, err error) {
 		r.URL = withParameter(r.URL, s.ResumeParameter, r.After)
 	}
 	r, err = p.session.connect(ctx, r)
-	p.fetches.base, p.fetches.busy = r.URL, 0
+	p.fetches.begin(r.URL, r.After != "" && s.can.Poll == 0)
 	return r, err
 }
 

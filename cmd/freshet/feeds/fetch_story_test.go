@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -164,6 +165,24 @@ func TestFetchesAreBounded(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFeedIsDownWhileMessagesWaitForFetches(t *testing.T) {
+	play(t, verbatim("topic: t"), func(s *stage) {
+		l := s.Listen("t", "")
+		s.origin.WantRequest("").Open().Send(strings.Repeat("data: "+list(fetch("/a"))+"\n\n", 9))
+		for range 9 {
+			p := s.WantFetch("http://o/a")
+			time.Sleep(2 * time.Second)
+			p.Answer(`[{"data":1}]`)
+		}
+		time.Sleep(5 * time.Second)
+		l.Want(slices.Repeat([]string{"* fetch=1"}, 9)...)
+		l.Leave()
+		if len(l.sources) != 2 || !strings.Contains(l.sources[0], `"down"`) || !strings.Contains(l.sources[1], `"up"`) {
+			t.Errorf("the subscriber was told %q", l.sources)
+		}
+	})
 }
 
 // The stream outlasts many tokens, with and without expires_in.

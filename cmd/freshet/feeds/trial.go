@@ -64,8 +64,9 @@ func (t *Trial) Run(ctx context.Context) error {
 	worked, attempts := false, len(source.URLs)
 	source.Health = func(_ string, err error) {
 		_, reported := errors.AsType[*origin.ProviderError](err)
+		var behind interface{ Behind() bool }
 		switch {
-		case err == nil:
+		case err == nil, errors.As(err, &behind):
 			worked = true
 		case errors.Is(err, errSampleEnded), worked && errors.Is(err, io.EOF):
 			stop(nil)
