@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"freshet/cmd/freshet/config"
+	"freshet/origin/sse"
 	"freshet/relay"
 )
 
@@ -209,6 +212,42 @@ func TestFetchRenewsTheLogin(t *testing.T) {
 		if states && i.refused > 0 {
 			t.Errorf("%d fetches had an expired token", i.refused)
 		}
+	}
+}
+
+// A recording replays its fetches, also the one that failed.
+func TestTrialReplaysFetches(t *testing.T) {
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch w.Header().Set("Content-Type", "text/event-stream"); r.URL.Path {
+		case "/":
+			io.WriteString(w, "data: \"a\"\n\ndata: \"empty\"\n\ndata: \"missing\"\n\n")
+		case "/a":
+			io.WriteString(w, "{\r\n\"n\": 1\r\n}")
+		case "/missing":
+			http.NotFound(w, r)
+		}
+	}))
+	defer provider.Close()
+	feeds, err := config.LoadFeeds(writeConfig(t, `{url: "`+provider.URL+`/", topic: t, transform: 'if $url then {data: [$url, .]} else {fetch: .} end'}`), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var recording []byte
+	var got []string
+	trial := Trial{
+		Feed: feeds[0], Dropped: func(string) { got = append(got, "dropped") },
+		Event:   func(e sse.Event) { got = append(got, string(e.Data)) },
+		Message: func(m sse.Event) { recording, _ = m.Append(recording) },
+	}
+	want := []string{`["a",{"n":1}]`, `["empty",""]`, "dropped"}
+	if err := trial.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "404") || !slices.Equal(got, want) {
+		t.Errorf("live: %q, %v", got, err)
+	}
+	provider.Close()
+	got, want = nil, append(want, `["b",2]`)
+	trial.Sample = strings.NewReader(string(recording) + "data: \"b\"\n\nevent: fetch\ndata: 2\n\n")
+	if err := trial.Run(t.Context()); err != nil || !slices.Equal(got, want) {
+		t.Errorf("replayed: %q, %v", got, err)
 	}
 }
 
