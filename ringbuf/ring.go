@@ -39,6 +39,9 @@ type Entry struct {
 	// Last says that the topic ends with this event. The ring ignores it; it is for those who commit the event.
 	Last bool
 
+	// Expiry says that a relay has removed an old key. Such an event does not count for Ring.LastEvent.
+	Expiry bool
+
 	// Commit is the time of the commit, to the millisecond. If it is before that of the previous event, the ring uses
 	// that one.
 	Commit time.Time
@@ -62,6 +65,7 @@ type Ring struct {
 	unindexed  atomic.Uint64         // without a state: events up to here may have had any key
 	hasKeys    atomic.Bool
 	superseded atomic.Uint64 // an older event with the id of the one that becomes visible next; see search
+	lastEvent  atomic.Int64  // see LastEvent; Unix milliseconds
 
 	// mu is held by the writer. Readers never lock it.
 	mu       sync.Mutex
@@ -172,6 +176,9 @@ func (r *Ring) append(e *Entry, rest int) {
 	}
 	r.segmentFor(size, rest, seq, ms).put(e.Body, id, own, heartbeats, ms)
 	r.newest = ms
+	if !e.Expiry && !IsControl(e.Body) {
+		r.lastEvent.Store(ms)
+	}
 	r.bytes.Add(int64(size))
 
 	// The id goes into the table before the head moves: a reader that sees the event must find its id.

@@ -26,6 +26,8 @@ type Rule struct {
 	Window   int           // of compression, in bytes; 0 = that of the Deflater
 	Priority Priority
 	RelayIDs bool // subscribers get positions as ids, never the origin's
+
+	EventTimeout time.Duration // after this long without an event, the topic's source is down; 0 = never
 }
 
 // Rules assign a Rule to each topic. They must not change once they are in use.

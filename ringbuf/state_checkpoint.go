@@ -6,6 +6,8 @@ type Checkpoint struct {
 	Events  []Event  // values and tombstones, in the order of the log
 	Changed []KeySeq // the newest event, up to the checkpoint, of keys that are not in Events
 	Horizon Horizon
+
+	LastEvent int64 // Ring.LastEvent of the whole log, in Unix milliseconds; 0 = unknown
 }
 
 // KeySeq names an event of a key.
@@ -40,10 +42,11 @@ func (r *Ring) CheckpointAfter(after, upTo Cursor) Checkpoint {
 	s, v, end := r.state.Load(), r.view.Load(), upTo.after
 	if s == nil {
 		floor := r.unindexed.Load()
-		return Checkpoint{Horizon: Horizon{Keyed: floor, Unkeyed: end, Control: floor}}
+		return Checkpoint{Horizon: Horizon{Keyed: floor, Unkeyed: end, Control: floor}, LastEvent: r.lastEvent.Load()}
 	}
 	c := Checkpoint{
-		Horizon: Horizon{s.floor, s.unkeyed, s.control.newestUpTo(end), s.gap.Load(), s.lostBefore.Load(), s.restated.Load(), s.snapshot},
+		Horizon:   Horizon{s.floor, s.unkeyed, s.control.newestUpTo(end), s.gap.Load(), s.lostBefore.Load(), s.restated.Load(), s.snapshot},
+		LastEvent: r.lastEvent.Load(),
 	}
 	for _, seq := range s.keyGaps {
 		if seq <= end { // a checkpoint cannot name the key, so the gap counts for all
@@ -73,6 +76,7 @@ func (r *Ring) CheckpointAfter(after, upTo Cursor) Checkpoint {
 func (r *Ring) Restore(c Checkpoint) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.restoreLastEvent(&c)
 	v, base, keeps := r.view.Load(), r.oldest.Load()-1, r.limits.Keys > 0
 	s := newState(0, 0)
 	s.order = make([]slot, 0, len(c.Events))

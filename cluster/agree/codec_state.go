@@ -8,6 +8,7 @@ const (
 	tagEvicted     tag = 22 // Page.Evicted
 	tagInParts     tag = 23 // Begin.InParts
 	tagOriginGap   tag = 24 // StateDetail.Horizon.Gap
+	tagLastEvent   tag = 25 // StateDetail.LastEvent
 )
 
 func (c *coder) stateDetail(detail **StateDetail) {
@@ -19,6 +20,7 @@ func (c *coder) stateDetail(detail **StateDetail) {
 		c.fields(&d.Others, &h.Keyed, &h.Unkeyed, &h.Control, &h.LostBefore, &h.Restated, &h.Snapshot)
 		list(c, &d.Changed, func(c *coder, k *ringbuf.KeySeq) { c.fields(&k.Key, &k.Seq) })
 		c.optional(tagOriginGap, &h.Gap)
+		c.optionalTime(tagLastEvent, &d.LastEvent)
 	})
 }
 

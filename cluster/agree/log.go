@@ -161,7 +161,7 @@ func (l *Log) show(upTo uint64) []Entry {
 		n := 0
 		for n < min(len(rest), len(batch)) && rest[n].Epoch == rest[0].Epoch {
 			e := &rest[n]
-			batch[n] = ringbuf.Entry{Body: e.Body, ID: e.ID, Settled: true, Commit: time.UnixMilli(e.Commit)}
+			batch[n] = ringbuf.Entry{Body: e.Body, ID: e.ID, Settled: true, Expiry: e.isExpiry(), Commit: time.UnixMilli(e.Commit)}
 			if e.ID != "" && l.ids[e.ID] == e.Seq {
 				delete(l.ids, e.ID)
 			}

@@ -17,6 +17,8 @@ type StateDetail struct {
 	Others  []Entry // removals, and events without a key that follow a snapshot
 	Changed []ringbuf.KeySeq
 	Horizon ringbuf.Horizon
+
+	LastEvent int64 // see ringbuf.Checkpoint
 }
 
 // state returns the value of each key up to a sequence. Only Position, ID, Commit and Body of the
@@ -36,7 +38,7 @@ func (l *Log) checkpoint(after, upTo uint64) (values []Entry, detail *StateDetai
 	if len(l.tail) > 0 && l.tail[0].Seq <= upTo {
 		entries = l.withTail(entries, &c.Horizon, upTo)
 	}
-	values, detail = entries[:0], &StateDetail{Changed: c.Changed, Horizon: c.Horizon}
+	values, detail = entries[:0], &StateDetail{Changed: c.Changed, Horizon: c.Horizon, LastEvent: c.LastEvent}
 	for _, e := range entries {
 		if ringbuf.HeaderOf(e.Body).Op != ringbuf.OpSet {
 			detail.Others = append(detail.Others, e)
@@ -96,7 +98,7 @@ func (l *Log) setState(values []Entry, detail *StateDetail) {
 	}
 	events = appendEvents(events, detail.Others)
 	slices.SortFunc(events, func(a, b ringbuf.Event) int { return cmp.Compare(a.At.Seq, b.At.Seq) })
-	l.visibleRing().Restore(ringbuf.Checkpoint{Events: events, Changed: detail.Changed, Horizon: detail.Horizon})
+	l.visibleRing().Restore(ringbuf.Checkpoint{Events: events, Changed: detail.Changed, Horizon: detail.Horizon, LastEvent: detail.LastEvent})
 }
 
 func appendEvents(events []ringbuf.Event, entries []Entry) []ringbuf.Event {

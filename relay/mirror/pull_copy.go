@@ -162,7 +162,11 @@ func (c *topicCopy) restore(checkpoint *replication.Checkpoint) error {
 	c.events, c.status = nil, checkpoint.Status
 	c.ring = ringbuf.New(c.status.Limits, checkpoint.Base, checkpoint.Branches...)
 	c.ring.Restore(state)
-	return appendEvents(c.ring, log)
+	err := appendEvents(c.ring, log)
+	if checkpoint.LastEvent != 0 { // some of those events may be expiries
+		c.ring.SetLastEvent(time.UnixMilli(checkpoint.LastEvent))
+	}
+	return err
 }
 
 // contains reports whether a position is part of a log, evicted or not.

@@ -49,6 +49,8 @@ type connection struct {
 	downSince int64     // as the upstream has reported it
 	needsCopy bool      // the next stream must not resume
 
+	expiredUpTo uint64 // see replication.Status
+
 	copied    int // bytes of the latest copy
 	overflows int // copies since then that exceeded the memory
 }
@@ -124,6 +126,9 @@ func (r *replica) isRevivedBy(status replication.Status) bool {
 
 // append adds events to the ring that subscribers read.
 func (r *replica) append(events []replication.Event) error {
+	for i := range events {
+		events[i].Expiry = events[i].At.Seq <= r.expiredUpTo
+	}
 	err := appendEvents(r.ring, events)
 	growth := ringbuf.Growth{Head: r.ring.Head().Seq, Events: len(events)}
 	for i := range events {
@@ -166,6 +171,11 @@ func (r *replica) setStatus(status replication.Status) {
 		topics.SourceUp(reportedUpstream, r.name)
 	}
 	topics.LogUncompressed(r.log, status.Uncompressed)
+	topics.LogEventTimeout(r.log, status.EventTimeout)
+	r.expiredUpTo = status.ExpiredUpTo
+	if status.LastEvent != 0 {
+		r.ring.SetLastEvent(time.UnixMilli(status.LastEvent))
+	}
 	r.noteMerges(status.MergedUpTo)
 	if status.Merged {
 		topics.LogHasMerges(r.log)

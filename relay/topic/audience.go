@@ -14,6 +14,7 @@ import (
 type audience struct {
 	waiting push.Wakers                  // subscribers whose stream has not begun
 	source  atomic.Pointer[sourceStatus] // nil = it was never down
+	silence atomic.Pointer[silence]      // written under mu; nil = no EventTimeout is being watched
 
 	// mu guards what follows. Fanout.Wake is called with it held.
 	mu      sync.Mutex

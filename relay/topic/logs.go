@@ -96,6 +96,7 @@ func (s *Set) LogReplaced(name string, ring *ringbuf.Ring, by ringbuf.Growth, ro
 	}
 	t.grow(by)
 	t.mu.Unlock()
+	t.checkSilence() // this log's last event may be older
 	s.logChanged(t)
 }
 
@@ -141,6 +142,7 @@ func (s *Set) LogEnded(name string, erased bool) {
 		t.audience.wake() // mirrors stay for an erasure
 		return
 	}
+	t.checkSilence()
 	s.background.Go(func() {
 		t.end.run(t.audience.size(), s.config.EndOver, t.audience.wake, s.running.Done())
 		t.mu.Lock()
@@ -207,6 +209,7 @@ func (t *topic) grow(by ringbuf.Growth) {
 
 // logChanged is called after each change of a topic's log, without a lock.
 func (s *Set) logChanged(t *topic) {
+	t.noteGrowth()
 	t.grew()
 	s.notePublished(t)
 	s.limitMemory()

@@ -40,6 +40,7 @@ type Pending struct {
 	since    time.Time   // when timeout was started
 	searched bool        // findBeginning was called
 	wasOpen  bool        // the log was complete, and had not ended
+	expired  bool        // the client has seen the end of a topic that has been forgotten since
 	unlisten func()      // removes waker from the topic's audience; nil = it is not there
 	reaches  bool        // see ReachBack
 	reading  *reading    // of earlier events; nil = none
@@ -138,6 +139,10 @@ func (p *Pending) lacks(n need) bool {
 		p.searched = true
 		t.expire(time.Now())
 		p.from = p.from.resolve(t.ring())
+		p.expired = p.wasOpen && p.from.SeenEnd && t.ring().Head().Seq == 0
+		if p.expired { // no relay will bring the client's place, so do not wait for it
+			p.from = Start{}
+		}
 		t.findBeginning(p.from, &p.selector, &p.beginning, p.waker.Wake)
 	}
 	return p.beginning.Load() == nil
@@ -211,11 +216,12 @@ func (p *Pending) Finish() error {
 		return ErrNoLog
 	case p.topic.erased.Load():
 		return ErrErased
-	case p.topic.ended.Load() && b.isAtEnd(p.from):
+	case p.expired, p.topic.ended.Load() && b.isAtEnd(p.from):
 		return ErrEnded
 	case p.from.Quiet && (b.gap != "" || isControl(b.log.ring, b.cursor)):
 		return ErrGap
 	}
+	p.topic.checkSilence()
 	return nil
 }
 

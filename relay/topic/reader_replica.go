@@ -161,6 +161,12 @@ func (r *reader) replicaStatus() replication.Status {
 
 		MergedUpTo:   t.catchups.mergedUpTo.Load(),
 		Uncompressed: t.isUncompressed(),
+		EventTimeout: t.eventTimeout(),
+	}
+	head := r.ring.Head() // before LastEvent, which must cover it
+	last := r.ring.LastEvent()
+	if newest, ok := r.ring.At(head); ok && !last.IsZero() && newest.Commit.After(last) {
+		status.ExpiredUpTo, status.LastEvent = head.Seq, last.UnixMilli()
 	}
 	if status.Limits.Age == 0 {
 		status.Limits.Age = t.rule().Age
@@ -277,5 +283,6 @@ func (r *reader) checkpoint(base ringbuf.Cursor) replication.Checkpoint {
 	return replication.Checkpoint{
 		Base: r.ring.Before(base), Branches: r.ring.Branches(base),
 		Changed: c.Changed, Horizon: c.Horizon, Status: r.replicaStatus(),
+		LastEvent: c.LastEvent,
 	}
 }

@@ -22,9 +22,12 @@ type Retainer interface {
 // Config.Coalesce, and memory replaces Config.Memory as the limit of the logs. Later calls apply to
 // existing topics and streams, too.
 func (s *Set) Retain(rules *ringbuf.Rules, memory int) {
-	s.rules.Store(rules)
+	before := s.rules.Swap(rules)
 	s.logs.retainer.Retain(rules, memory)
 	s.each(func(t *topic) {
+		if before == nil || before.For(t.name).EventTimeout != t.rule().EventTimeout {
+			t.eventTimeoutChanged()
+		}
 		t.audience.mu.Lock()
 		defer t.audience.mu.Unlock()
 		for _, f := range t.audience.fanouts {

@@ -149,7 +149,7 @@ func (s *Set) placeAtEnd(r *reader, p Part) {
 
 // recoveredSince reports whether the topic's source has come up again after a time.
 func (t *topic) recoveredSince(at time.Time) bool {
-	status := t.audience.source.Load()
+	status := t.source()
 	return status != nil && !status.down && status.since.After(at)
 }
 

@@ -131,14 +131,34 @@ func (all *sources) downSince(topic string) (since time.Time, down bool) {
 	return since, down
 }
 
+// source returns what subscribers are told: down if a report or a silence says so. Of two
+// outages it returns the earlier, of two recoveries the later; nil = it was never down.
+func (t *topic) source() *sourceStatus {
+	reported, silent := t.audience.source.Load(), t.audience.silence.Load().current()
+	switch {
+	case silent == nil:
+		return reported
+	case reported == nil:
+		return silent
+	case reported.down != silent.down:
+		if reported.down {
+			return reported
+		}
+		return silent
+	case reported.since.Before(silent.since) == reported.down:
+		return reported
+	}
+	return silent
+}
+
 // sourceHasChanged reports whether the client is owed freshet.source. It is called for each event.
 func (s *Subscriber) sourceHasChanged() bool {
-	return s.topic.audience.source.Load().isDown() != s.is(toldDown) && !s.is(quiet)
+	return s.topic.source().isDown() != s.is(toldDown) && !s.is(quiet)
 }
 
 func (r *reader) readSource(b *batch) readResult {
 	s := r.sub
-	status := s.topic.audience.source.Load()
+	status := s.topic.source()
 	if status.down == s.is(toldDown) {
 		return readAgain // it has changed back
 	}

@@ -32,7 +32,8 @@ type topic struct {
 	ended    atomic.Bool
 	erased   atomic.Bool // the topic has ended, and its events were deleted
 
-	uncompressed atomic.Bool // see Set.LogUncompressed
+	uncompressed    atomic.Bool  // see Set.LogUncompressed
+	upstreamTimeout atomic.Int64 // see Set.LogEventTimeout
 
 	published atomic.Bool // it has had an event; see Set.notePublished
 	watched   atomic.Bool // its log is open; written under audience.mu

@@ -143,6 +143,7 @@ func (t *topic) leave() {
 	a.present--
 	if t.openOrClose(); a.present == 0 {
 		a.fanouts, a.paces = nil, nil
+		a.leaveSilence()
 	}
 }
 

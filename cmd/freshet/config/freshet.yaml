@@ -76,8 +76,10 @@ topics:                       # retention per topic, for replay and snapshots
   rules: []                   # settings by topic; the first match wins. A rule has match (a topic,
                               # PREFIX/* or "*") and any of events, bytes, age, keys, ended, coalesce,
                               # ids, compress_window, key_ttl (a key that is not updated for that
-                              # long is removed), and priority (low, normal, high: the order of
-                              # eviction). Example: [{match: chat/*, age: 30d, priority: high}]
+                              # long is removed), event_timeout (after that long without an event,
+                              # viewers are told that the source is down), and priority (low,
+                              # normal, high: the order of eviction).
+                              # Example: [{match: chat/*, age: 30d, priority: high}]
 
 limits:                       # errors name the exceeded limit
   connections: 0              # TCP and QUIC connections; 0: the open-file limit (ulimit -n), but at

@@ -22,6 +22,7 @@ type Rule struct {
 	Age            *time.Duration `key:"age" json:",omitempty"`
 	Keys           *int           `key:"keys" json:",omitempty"`
 	KeyTTL         *time.Duration `key:"key_ttl" json:",omitempty"`
+	EventTimeout   *time.Duration `key:"event_timeout" json:",omitempty"`
 	Ended          *time.Duration `key:"ended" json:",omitempty"`
 	Coalesce       *time.Duration `key:"coalesce" json:",omitempty"`
 	CompressWindow *Bytes         `key:"compress_window" json:",omitempty"`
@@ -105,6 +106,9 @@ func (l *loader) checkRules() {
 		withinIfSet(l, path+"keys", r.Keys, 0, mostCount)
 		if r.KeyTTL != nil && *r.KeyTTL != 0 {
 			within(l, path+"key_ttl", *r.KeyTTL, 100*time.Millisecond, year)
+		}
+		if r.EventTimeout != nil && *r.EventTimeout != 0 {
+			within(l, path+"event_timeout", *r.EventTimeout, 100*time.Millisecond, year)
 		}
 		withinIfSet(l, path+"ended", r.Ended, time.Second, year)
 		withinIfSet(l, path+"coalesce", r.Coalesce, 0, time.Minute)

@@ -27,6 +27,8 @@ func topicRules(t config.Topics) *ringbuf.Rules {
 			Window:   int(*cmp.Or(r.CompressWindow, new(config.Bytes))),
 			Priority: priorities[r.Priority],
 			RelayIDs: cmp.Or(r.IDs, t.IDs) == "relay",
+
+			EventTimeout: *cmp.Or(r.EventTimeout, new(time.Duration)),
 		}
 	}
 	rules := &ringbuf.Rules{Default: complete(config.Rule{})}

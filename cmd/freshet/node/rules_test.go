@@ -17,7 +17,8 @@ func TestTopicRules(t *testing.T) {
 	c, err := config.Load(config.Layers{Environ: []string{
 		"FRESHET_TOPICS_IDS=relay", "FRESHET_TOPICS_EVENTS=7",
 		`FRESHET_TOPICS_RULES=[{match: a/b, priority: high}, {match: a/*, events: 1, bytes: 2KiB, age: 30d,
-		  keys: 0, key_ttl: 4s, ended: 5s, coalesce: 6ms, compress_window: 7KiB, priority: low, ids: origin}]`,
+		  keys: 0, key_ttl: 4s, ended: 5s, coalesce: 6ms, compress_window: 7KiB, priority: low, ids: origin,
+		  event_timeout: 8s}]`,
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -30,6 +31,7 @@ func TestTopicRules(t *testing.T) {
 		"a/b/c": {
 			Match: "a/*", Limits: ringbuf.Limits{Events: 1, Bytes: 2 << 10, Age: 720 * time.Hour},
 			KeyTTL: 4 * time.Second, Ended: 5 * time.Second, Coalesce: 6 * time.Millisecond, Window: 7 << 10, Priority: ringbuf.Low,
+			EventTimeout: 8 * time.Second,
 		},
 	} {
 		if got := *rules.For(topic); got != want {

@@ -61,6 +61,8 @@ type Checkpoint struct {
 	Changed  []ringbuf.KeySeq
 	Horizon  ringbuf.Horizon
 	Status   Status
+
+	LastEvent int64 `json:",omitempty"` // see ringbuf.Checkpoint
 }
 
 // A Status is what a topic has besides events.
@@ -74,6 +76,13 @@ type Status struct {
 	MergedUpTo uint64 `json:",omitempty"` // the newest event that also stood on a lost branch
 
 	Uncompressed bool `json:",omitempty"` // compress.except excludes the topic
+
+	EventTimeout time.Duration `json:",omitempty"` // of the topic's rule
+
+	// An event does not show that it is an expiry. So while the log ends with expiries or gaps,
+	// ExpiredUpTo is its head, and LastEvent is ringbuf.Ring.LastEvent in Unix milliseconds.
+	ExpiredUpTo uint64 `json:",omitempty"`
+	LastEvent   int64  `json:",omitempty"`
 }
 
 // A Route says how a subscriber with an id continues in any log that contains Head.

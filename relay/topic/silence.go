@@ -1,0 +1,124 @@
+package topic
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+)
+
+// A silence says whether a topic has had no event for its rule's EventTimeout. It is up to date
+// while the topic has subscribers. Each relay and mirror derives it from its own copy of the log. So
+// unlike a report of SourceDown, it is passed on neither to mirrors nor to the outputs of views.
+type silence struct {
+	status atomic.Pointer[sourceStatus] // written under audience.mu; nil = it was never down
+
+	// Guarded by audience.mu.
+	began time.Time   // stands in for the last event of a log that does not know when that was
+	timer *time.Timer // nil = it was never set
+	armed bool        // the timer will fire no later than the timeout can pass
+}
+
+// current returns the newest change. s and the result can be nil.
+func (s *silence) current() *sourceStatus {
+	if s == nil {
+		return nil
+	}
+	return s.status.Load()
+}
+
+// LogEventTimeout sets the EventTimeout of a mirror's upstream, which replaces that of the mirror's
+// own rule; 0 = it has none.
+func (s *Set) LogEventTimeout(name string, timeout time.Duration) {
+	t := s.keep(name)
+	if t.upstreamTimeout.Swap(int64(timeout)) != int64(timeout) {
+		t.eventTimeoutChanged()
+	}
+}
+
+func (t *topic) eventTimeout() time.Duration {
+	return cmp.Or(time.Duration(t.upstreamTimeout.Load()), t.rule().EventTimeout)
+}
+
+func (t *topic) eventTimeoutChanged() {
+	t.checkSilence()
+	t.audience.wake() // mirrors inherit it
+}
+
+// noteGrowth ends a silence. While the timer runs, it costs an event no more than a lock.
+func (t *topic) noteGrowth() {
+	a := &t.audience
+	s := a.silence.Load()
+	if s == nil {
+		return
+	}
+	a.mu.Lock()
+	armed := s.armed
+	a.mu.Unlock()
+	if !armed {
+		t.checkSilence()
+	}
+}
+
+// checkSilence brings the topic's silence up to date, and wakes its subscribers if it changed.
+func (t *topic) checkSilence() {
+	a := &t.audience
+	if a.silence.Load() == nil && t.eventTimeout() == 0 {
+		return
+	}
+	a.mu.Lock()
+	changed := a.present > 0 && t.updateSilence(time.Now())
+	a.mu.Unlock()
+	if changed {
+		a.wake()
+	}
+}
+
+// updateSilence is checkSilence for a caller that holds audience.mu.
+func (t *topic) updateSilence(now time.Time) (changed bool) {
+	s := t.audience.silence.Load()
+	if s == nil {
+		s = &silence{began: now}
+		t.audience.silence.Store(s) // before the log is read, so that noteGrowth misses no event
+	}
+	ring, timeout := t.ring(), t.eventTimeout()
+	last := ring.LastEvent()
+	if last.IsZero() && ring.Oldest().Seq() > 0 { // the relay that sent the log has not said
+		last = s.began
+	}
+	applies := timeout > 0 && !last.IsZero() && !t.ended.Load()
+	left := last.Add(timeout).Sub(now)
+	s.armed = applies && left > 0
+	switch {
+	case !s.armed:
+		s.stop()
+	case s.timer == nil:
+		s.timer = time.AfterFunc(left, t.checkSilence)
+	default:
+		s.timer.Reset(left)
+	}
+	status := sourceStatus{down: applies && left <= 0, since: now}
+	if status.down == s.current().isDown() {
+		return false
+	}
+	if status.down {
+		status.since = last
+	}
+	s.status.Store(&status)
+	return true
+}
+
+// leaveSilence is called after the last subscriber. An outage is remembered, so that the next
+// segment can report its end. The caller holds mu.
+func (a *audience) leaveSilence() {
+	s := a.silence.Load()
+	if s != nil && !s.current().isDown() {
+		s.stop()
+		a.silence.Store(nil)
+	}
+}
+
+func (s *silence) stop() {
+	if s.timer != nil {
+		s.timer.Stop()
+	}
+}
