@@ -71,11 +71,12 @@ export type Token = string | null | undefined;
 
 /** The response to a subscription with format=json. */
 export interface Page {
-  events: { topic: string; id: string; event?: string; key?: string; remove?: boolean; data: string }[];
+  events: { topic: string; id: string; event?: string; key?: string; remove?: boolean; data: string; time?: string }[];
   id: string;
   more?: boolean;
   partial?: boolean;
   ended?: boolean;
+  truncated?: boolean;
   reset?: string[];
   gap?: Gap;
   source?: Source;

@@ -155,7 +155,13 @@ export class Replica {
    */
   backlog(isLive) {
     const blocks = isLive ? [] : this.#backlog.blocks();
-    return blocks?.concat(this.topics.flatMap(({ outage, end }) => [outage ?? [], end ?? []].flat()));
+    return blocks?.concat(this.marks());
+  }
+
+  /** Returns the blocks that every connection repeats, since they are not in the log. */
+  marks() {
+    const blocks = this.topics.flatMap((topic) => [!topic.isOutageInDoubt && topic.outage, topic.end]);
+    return blocks.filter((block) => !!block);
   }
 
   #startOver() {
@@ -210,6 +216,8 @@ export class Replica {
       case "freshet.end": {
         const isRepeated = !!topic.end; // every connection repeats it
         topic.end = block;
+        topic.outage = undefined; // nothing can be newer
+        topic.isOutageInDoubt = false;
         return isRepeated ? undefined : event;
       }
       case "freshet.gap":

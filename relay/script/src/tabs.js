@@ -33,6 +33,7 @@ import { placeOf } from "./ids.js";
  * @property {string} [reason]
  * @property {Block[]} [blocks]
  * @property {Block[] | false} [backlog] for new tabs; false = they must read their own stream
+ * @property {Block[]} [marks] for tabs that have just met the leader, and know only of the log
  *
  * @typedef {object} Question a message to the leader
  * @property {undefined} [term]
@@ -46,6 +47,9 @@ const PROTOCOL = "freshet/2";
 const CHECK_INTERVAL = 2e3; // ms
 const MOST_SILENT_CHECKS = 3; // after more, the leader hangs and is replaced
 const MOST_RECENT = 1e3; // blocks of the leader that are kept to meet it
+
+/** After this block, a source counts as down only if that is repeated. */
+const OPENING = { event: "freshet.open", data: "" };
 
 export function canShare() {
   return !!globalThis.navigator?.locks && !!globalThis.BroadcastChannel;
@@ -100,7 +104,7 @@ export class Tabs {
 
   /**
    * Tells the other tabs, if this one leads, of its status and of blocks that it is about to apply.
-   * @param {Pick<News, "blocks" | "backlog">} [more]
+   * @param {Pick<News, "blocks" | "backlog" | "marks">} [more]
    */
   announce(more) {
     if (this.#term) this.#post({ term: this.#term, id: this.#tab.replica.id, ...this.#tab.status(), ...more });
@@ -189,17 +193,20 @@ export class Tabs {
   #answer({ isNew, reconnect }) {
     if (!this.#term) return;
     if (reconnect) this.#tab.reconnect();
-    this.announce(isNew ? { backlog: this.#tab.backlog() ?? false } : undefined);
+    this.announce(isNew ? { backlog: this.#tab.backlog() ?? false } : { marks: this.#tab.replica.marks() });
   }
 
   /** @param {News} news */
   #hear(news) {
     if (this.#term || this.#hasLeft) return;
-    const { term, id, blocks = [], backlog } = news;
+    const { term, id, blocks = [], backlog, marks } = news;
     if (term !== this.#news?.term) this.#recent = [{ id }];
     this.#news = news;
     this.#silentChecks = 0;
-    if (!this.#recent) return this.#follow(news, blocks);
+    if (!this.#recent) {
+      const hasMarks = marks && news.status === "live";
+      return this.#follow(news, hasMarks ? [OPENING, ...marks, { id }] : blocks);
+    }
 
     const isNew = !this.#tab.replica.id;
     if (isNew && backlog && this.#isAdmitted) return this.#follow(news, [...backlog, { id }]);
@@ -217,8 +224,10 @@ export class Tabs {
     if (!place || !news || !this.#recent || !this.#isAdmitted || this.#hasLeft) return false;
     if (news.status !== "live" && this.#tab.isReading()) return false;
     const at = this.#recent.findIndex((block) => placeOf(block.id, topics.length) === place);
-    if (at >= 0) this.#follow(news, this.#recent.slice(at + 1));
-    return at >= 0;
+    if (at < 0) return false;
+    this.#follow(news, this.#recent.slice(at + 1));
+    this.#ask(); // for the marks
+    return true;
   }
 
   /**
