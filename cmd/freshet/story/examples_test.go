@@ -31,19 +31,22 @@ func TestExamples(t *testing.T) {
 	dir := t.TempDir()
 	install := exec.CommandContext(t.Context(), "bash", "-euc", `
 		deploy/dist/pack npm "$0"
-		cp -R docs/examples/{package*.json,scores,chat} "$0"
+		cp -R docs/examples/{package*.json,scores,chat,tiers} "$0"
 		cp -a docs/examples/node_modules/. "$0/node_modules"
-		cp cmd/freshet/story/testdata/examples/hook.jsx "$0"
+		cp cmd/freshet/story/testdata/examples/{hook,logins}.jsx "$0"
 		cd "$0"
 		rm -rf node_modules/freshet
 		npm install --no-save --offline --no-audit --no-fund ./freshet-*.tgz
 		npm run build
-		node_modules/.bin/esbuild hook.jsx --bundle --jsx=automatic --outdir=dist`, dir)
+		node_modules/.bin/esbuild hook.jsx logins.jsx --bundle --jsx=automatic --outdir=dist`, dir)
 	install.Dir = "../../.."
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for name, test := range map[string]func(*testing.T, string){"scores": testScores, "chat": testChat, "hook": testHook} {
+	tests := map[string]func(*testing.T, string){
+		"scores": testScores, "chat": testChat, "tiers": testTiers, "hook": testHook, "logins": testHookLogins,
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, dir)
@@ -271,7 +274,7 @@ func testChat(t *testing.T, dir string) {
 // What the guides quote, after a link to a file of the examples, is in that file.
 func TestGuidesQuoteTheExamples(t *testing.T) {
 	quotation := regexp.MustCompile("(?s)\\(\\.\\./examples/([\\w/.-]+)\\)[^\n]*:\n\n```\\w*\n(.*?)```")
-	for _, guide := range []string{"react.md", "llm-responses.md"} {
+	for _, guide := range []string{"react.md", "tiers.md", "llm-responses.md"} {
 		text, err := os.ReadFile("../../../docs/guides/" + guide)
 		if err != nil {
 			t.Fatal(err)
