@@ -20,11 +20,19 @@ func TestScriptIsSmall(t *testing.T) {
 	}
 }
 
-// node runs Node in the script's directory.
-func node(t *testing.T, arguments ...string) {
+// runNode runs Node in the script's directory.
+func runNode(t *testing.T, arguments ...string) {
 	t.Helper()
 	if _, err := exec.LookPath("node"); err != nil {
 		t.Skip("no Node on this machine")
+	}
+	// Go caches a test's result until a file changes that the test itself has looked at.
+	err := filepath.WalkDir("script", func(path string, _ fs.DirEntry, err error) error {
+		_, statErr := os.Stat(path)
+		return errors.Join(err, statErr)
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), "node", arguments...)
 	cmd.Dir = "script"
@@ -37,15 +45,11 @@ func TestScriptIsCurrent(t *testing.T) {
 	if _, err := os.Stat("../.ci/node_modules/esbuild"); err != nil {
 		t.Skip("esbuild is not here: make test installs it")
 	}
-	// Go caches a test's result until a file changes that the test itself has read.
-	err := filepath.WalkDir("script", func(path string, _ fs.DirEntry, err error) error {
-		_, statErr := os.Stat(path)
-		return errors.Join(err, statErr)
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	node(t, "build.mjs", "--check")
+	runNode(t, "build.mjs", "--check")
+}
+
+func TestScriptModules(t *testing.T) {
+	runNode(t, "--test", "src/policy.test.js", "src/decoders.test.js")
 }
 
 func TestScriptIsServed(t *testing.T) {

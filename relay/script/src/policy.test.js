@@ -1,0 +1,173 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Policy } from "./policy.js";
+
+const EXPIRED = { kind: "refused", status: 401, reason: "the token has expired" };
+const REVOKED = { kind: "refused", status: 403, reason: "the token was revoked" };
+
+/** Returns a policy with an open stream, a clock, and a log of what it has done since. */
+function setUp(subscription = {}, credentials = { canRenew: true, token: "t" }) {
+  const timers = new Map();
+  let now = 0;
+  let log = [];
+  const policy = new Policy(subscription, credentials, {
+    connect: (segment) => log.push(segment ? `connect ${segment}` : "connect"),
+    disconnect() {},
+    logIn: () => log.push("login"),
+    loggedIn() {},
+    report: (status) => log.push(status),
+    reportDelay: () => log.push("late"),
+    discard: () => log.push("discard"),
+    setTimer: (timer, ms) => timers.set(timer, now + ms),
+    clearTimer: (timer) => timers.delete(timer),
+    now: () => now,
+    random: () => 1,
+  });
+  function open() {
+    policy.heard();
+    policy.told(3000);
+    policy.opened();
+  }
+  function pass(ms) {
+    const end = now + ms;
+    for (;;) {
+      const [timer, at] = [...timers].sort((a, b) => a[1] - b[1])[0] ?? [];
+      if (!timer || at > end) break;
+      now = at;
+      timers.delete(timer);
+      policy.elapsed(timer, true);
+    }
+    now = end;
+  }
+  function did(...want) {
+    assert.deepEqual(log, want);
+    log = [];
+  }
+  policy.start();
+  open();
+  log = [];
+  return { policy, timers, open, pass, did, sleep: (ms) => (now += ms) };
+}
+
+test("failures wait as the relay says, and then twice as long each time, up to 30 s", () => {
+  const { policy, pass, did } = setUp();
+  for (const wait of [3e3, 6e3, 12e3, 24e3, 30e3, 30e3]) {
+    policy.ended({ kind: "failed" }, false);
+    pass(wait - 1);
+    did("waiting");
+    pass(1);
+    did("connect");
+  }
+});
+
+test("a check is invisible for two seconds, however often it is repeated", () => {
+  const { policy, pass, did } = setUp();
+  policy.reconnect();
+  pass(1999);
+  policy.reconnect();
+  did("connect", "connect");
+  pass(1);
+  did("late");
+});
+
+test("a check after a long sleep is visible at once", () => {
+  const { policy, sleep, did } = setUp();
+  sleep(100e3);
+  policy.reconnect();
+  did("connect", "late");
+});
+
+test("the next segment follows at once, and its failure waits long", () => {
+  const { policy, pass, did } = setUp({ segment: "10s" });
+  policy.told(25);
+  policy.ended({ kind: "closed" }, true);
+  did("connect 10s");
+  policy.ended({ kind: "failed", status: 502 }, false);
+  pass(3999);
+  did("waiting");
+});
+
+test("a segment that is cut, or leads to itself, is a failure", () => {
+  for (const isComplete of [false, true]) {
+    const { policy, did } = setUp({ segment: "1s" });
+    if (isComplete) policy.told(25);
+    policy.ended({ kind: "closed" }, !isComplete);
+    did("waiting");
+  }
+});
+
+test("the fallback lasts while segments are held, and ends when they stream", () => {
+  const { policy, open, pass, did } = setUp();
+  policy.reconnect();
+  pass(6000);
+  did("connect", "late", "waiting", "connect 1s");
+  for (const [duration, next] of [...Array(5).fill([0, "connect 1s"]), [900, "connect 1s"], [900, "connect 1s"], [900, "connect"]]) {
+    open();
+    pass(duration);
+    policy.told(25);
+    policy.ended({ kind: "closed" }, true);
+    did(next);
+  }
+});
+
+test("a cached token is asked for again at half the time, until another comes", () => {
+  const { policy, open, pass, did } = setUp();
+  policy.expires(30e3);
+  did("login");
+  policy.loggedIn(false);
+  pass(15e3);
+  did("login");
+  policy.loginFailed("offline");
+  pass(7.5e3);
+  policy.loggedIn(true);
+  did("login", "connect");
+  open();
+  pass(40e3);
+  did();
+});
+
+test("tokens that are about to expire from the start cause no loop", () => {
+  const { policy, open, pass, did } = setUp();
+  policy.expires(10e3);
+  policy.loggedIn(true);
+  open();
+  policy.expires(10e3);
+  pass(4999);
+  did("login", "connect");
+  pass(1);
+  did("login");
+});
+
+test("a login that hangs is reported and repeated, and a late answer counts", () => {
+  const { policy, pass, did } = setUp();
+  policy.refresh();
+  policy.start();
+  pass(13e3);
+  did("login", "late", "waiting", "login");
+  pass(10e3);
+  policy.loggedIn(false);
+  did("waiting", "connect");
+});
+
+test("an expired token is never final, and a revoked one only after some new ones", () => {
+  for (const [outcome, want] of [[EXPIRED, 20], [REVOKED, 5]]) {
+    const { policy, timers, pass } = setUp();
+    let logins = 0;
+    for (; logins < 20; logins++) {
+      policy.ended(outcome, false);
+      if (!timers.size) break;
+      if (logins) pass(Math.min(1e3 * 2 ** (logins - 1), 30e3));
+      policy.loggedIn(false);
+    }
+    assert.equal(logins, want);
+  }
+});
+
+test("without a function, a refusal of the login is final", () => {
+  for (const outcome of [EXPIRED, REVOKED]) {
+    const { policy, timers, did } = setUp({}, { token: "t" });
+    policy.ended(outcome, false);
+    did("refused");
+    assert.equal(timers.size, 0);
+  }
+});
