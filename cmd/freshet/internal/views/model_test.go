@@ -226,7 +226,7 @@ func (m *model) act() {
 		m.settle()
 		m.check(false)
 	case s.hasEnded():
-	case n < 33 && len(m.relays) == 1:
+	case n < 33 && len(m.relays) == 1 && len(s.events) > 0: // nothing marks a topic that a backup lacks
 		m.restore(func() { m.publish(s.name, m.change(s, m.anyKey(), false)) })
 		m.restored = true
 	case n < 37 && len(s.events) > 0:

@@ -225,5 +225,9 @@ func (s *step) mayHaveMissed(output *ringbuf.Ring, key string) bool {
 	if s.isList() && key == s.topic { // the losses of other sources do not matter
 		return s.losses.keyLost
 	}
-	return s.inBacklog() || output.Outdated(nil)
+	// A source that has lost keys otherwise than to its own limits has lost events that no view has seen.
+	source := s.log.Ring
+	sourceKey, _ := ringbuf.KeyOf(s.current.Body)
+	lacksEvents := len(sourceKey) > 0 && source.Partial() && source.LossCause() == ringbuf.LostElsewhere
+	return lacksEvents || s.inBacklog() || output.Outdated(nil)
 }
