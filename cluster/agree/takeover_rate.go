@@ -35,8 +35,12 @@ func (debts *takeoverDebts) of(name string) takeoverDebt {
 
 func (debts *takeoverDebts) set(debt takeoverDebt) { debts[debt.hash%takeoverSlots] = debt }
 
-// countTakeover adds a takeover to the topic's debt.
+// countTakeover adds a takeover to the topic's debt. A relay without a cluster asks nobody, and has
+// no limit.
 func (r *Relay) countTakeover(t *topic) {
+	if r.cfg.Alone {
+		return
+	}
 	debt := r.takeovers.of(t.name)
 	debt.paidAt = max(debt.paidAt, r.now).Add(takeoverEvery)
 	debt.reported = false

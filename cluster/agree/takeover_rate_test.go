@@ -59,13 +59,25 @@ func TestPolledEmptyTopic(t *testing.T) {
 }
 
 func TestManyTopicsAreNotDelayed(t *testing.T) {
-	r, now := lone(Config{})
+	s := newScenario(t, "a", smallRing)
+	r, now := s.relays["a"], s.now
 	for i := range 20 * takeoverSlots {
 		name := fmt.Sprint("t", i)
 		r.Open(now, name, false)
 		r.Close(now, name, false)
 		if slices.Contains(r.Take().Decisions, Decision(Notice{name, "delayed", ""})) {
 			t.Fatalf("%s was delayed", name)
+		}
+	}
+}
+
+func TestSingleRelayHasNoLimit(t *testing.T) {
+	r, now := lone(Config{Alone: true, Topics: 1})
+	for i := range 10 * takeoverBurst {
+		name := fmt.Sprint("t", i%2) // each displaces the other
+		r.Publish(now, name, []Entry{{Body: []byte("x")}}, 1)
+		if r.Inspect(name).Head != 1 {
+			t.Fatalf("publish %d waits", i)
 		}
 	}
 }

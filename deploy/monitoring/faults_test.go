@@ -81,7 +81,7 @@ var allFaults = []fault{
 		return []string{relay.URL("admin")}
 	}},
 	{"freshet-thrashing", []string{"FreshetTakeoversRepeat"}, func(s *scene) []string {
-		relay := s.relay("-set", "limits.topics=1")
+		relay := s.member("thrashing", "", "-set", "limits.topics=1")
 		s.every(100*time.Millisecond, func() { // each displaces the other
 			s.publish(relay, "one")
 			s.publish(relay, "other")
