@@ -7,7 +7,7 @@
 //	          └───── backoff ◀───┘      after a failure
 //
 // The phase "login" is skipped unless a login is due. A reconnect "at once" leaves the status as it
-// is, unless it takes longer than GRACE.
+// is, unless its login or its response takes longer than GRACE.
 
 import { Backoff } from "./backoff.js";
 import { Renewal } from "./renewal.js";
@@ -235,7 +235,9 @@ export class Policy {
   // The transitions.
 
   #hurry() {
-    if (!this.#isInGrace) this.#effects.setTimer("grace", GRACE + this.#segments.longestDelay);
+    const delay = this.#dueLogin ? 0 : this.#segments.longestDelay; // no proxy holds a login back
+    const isNewStep = this.#phase === "login" || !!this.#dueLogin;
+    if (!this.#isInGrace || isNewStep) this.#effects.setTimer("grace", GRACE + delay);
     this.#isInGrace = true;
     this.#attempt();
   }

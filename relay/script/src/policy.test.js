@@ -149,6 +149,14 @@ test("a login that hangs is reported and repeated, and a late answer counts", ()
   did("waiting", "connect");
 });
 
+test("a segment's length does not hide a login that hangs", () => {
+  const { policy, pass, did } = setUp({ segment: "10s" });
+  policy.refresh();
+  policy.start();
+  pass(2e3);
+  did("login", "late");
+});
+
 test("an expired token is never final, and a revoked one only after some new ones", () => {
   for (const [outcome, want] of [[EXPIRED, 20], [REVOKED, 5]]) {
     const { policy, timers, pass } = setUp();

@@ -77,7 +77,7 @@ export class Replica {
   setKeys(keys) {
     if (this.keys && joinKeys(this.keys) === joinKeys(keys)) return false;
     const unfiltered = this.keepsValues ? ["*"] : [];
-    const known = this.keys?.filter((key) => !this.added.includes(key)) ?? unfiltered;
+    const known = this.keys?.filter((key) => !covers(this.added, key)) ?? unfiltered;
     const startsOver = !this.id && this.#from !== "live";
     this.added = startsOver ? [] : keys.filter((key) => !covers(known, key));
     this.keys = keys;

@@ -219,6 +219,17 @@ describe("freshet.js", { concurrency: true }, () => {
     await page.shows("fx/1=1");
   });
 
+  test("a key keeps its value when a prefix for it comes and goes", async (t) => {
+    const page = openPage(t);
+    await page.put("fx/1", "1");
+    await page.put("a", "2");
+    const following = page.follow({ keys: ["fx/1"] });
+    await page.shows("fx/1=1");
+    following.setKeys(["fx/1", "fx/*"]);
+    following.setKeys(["a", "fx/1"]);
+    await page.shows("a=2 fx/1=1");
+  });
+
   test("with React Native's globals, one WebSocket carries deltas and all changes of keys", async (t) => {
     const without = ["Response", "TextDecoderStream", "TextDecoder", "TextEncoder", "EventTarget", "CustomEvent", "URL", "URLSearchParams", "addEventListener"];
     const page = openPage(t, { without });
