@@ -144,6 +144,7 @@ func (a *arrival) waits() bool {
 	}
 	if a.subscription == nil {
 		recordOf(a.w).admitted(a)
+		a.wanted.Gzip = a.format.Gzip && a.format.page == nil && a.upgrade == nil
 		a.subscription = a.relay.topics.Subscribe(&a.wanted, a)
 	}
 	return a.subscription.Waits()
@@ -239,8 +240,8 @@ func (a *arrival) answer() {
 		if failure := a.subscription.Finish(); a.refusal == nil {
 			a.refusal = a.topicRefusal(failure)
 		}
-		a.format.Gzip = a.format.Gzip && !a.subscription.IsUncompressed()
 	}
+	a.format.Gzip = a.format.Gzip && a.gainsFromGzip()
 	gone := a.request.Context().Err() != nil
 	switch {
 	case gone || a.refusal != nil:

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"freshet/cluster"
 	"freshet/origin/sse"
@@ -151,4 +152,35 @@ func TestGzipDrained(t *testing.T) {
 	if !bytes.HasSuffix(s.tail, []byte("\n")) || !bytes.Contains(s.tail, []byte("retry: ")) {
 		t.Errorf("the stream ends with %q", s.tail)
 	}
+}
+
+// A stream with a pace or deltas is a gzip stream only if it begins with a compressed state.
+func TestWhichStatesAreCompressed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestRelay(t, Config{Compress: Compress{Except: []string{"secret"}}})
+		document := bytes.Repeat([]byte("a line of a document. "), 1000)
+		var id string
+		for _, name := range []string{"secret", "t"} {
+			id = mustPublish(t, r, name, sse.Event{Key: "a", Data: document})
+		}
+		publishKeys(t, r, "small", "a")
+		for query, compressed := range map[string]bool{
+			"topic=t": true, "topic=t&every=1s": true, "topic=t&delta=true": true, "topic=t&segment=1s&every=1s&delta=true": true,
+			"topic=t&keys=a": false, "topic=t&control=off": false, "topic=t&topic=small": false,
+			"topic=secret": false, "topic=secret&every=1s": false, "topic=small&every=1s": false,
+			"topic=t&delta=true&last_event_id=" + id: false,
+		} {
+			s, cancel, done := follow(r, "/events?from=state&"+query, "Accept-Encoding", "gzip")
+			synctest.Wait()
+			cancel()
+			<-done
+			wire, coding := []byte(s.take()), s.header.Get("Content-Encoding")
+			if (coding == "gzip") != compressed {
+				t.Errorf("%s: Content-Encoding is %q", query, coding)
+			}
+			if compressed && (len(wire) > 1000 || !bytes.Contains(plainText(t, wire, coding), document)) {
+				t.Errorf("%s: %d bytes do not bring the document", query, len(wire))
+			}
+		}
+	})
 }

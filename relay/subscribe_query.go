@@ -59,7 +59,7 @@ func (r *Relay) parseSubscription(req *http.Request, query url.Values) (wanted t
 	if query.Get("delta") == "true" && starts[0].Stateful && f.page == nil {
 		wanted.Deltas = func(topic string) bool { return !r.isUncompressed(topic, false) } // their length leaks, too
 	}
-	f.Gzip = f.page != nil || wanted.Shares() && !starts[0].Quiet
+	f.Gzip = f.page != nil || len(names) == 1 && wanted.Keys == nil && !starts[0].Quiet
 	for _, name := range names {
 		f.Gzip = f.Gzip && r.compresses(name, req.Header)
 	}

@@ -28,6 +28,8 @@ type Deflater struct {
 	refused atomic.Uint64 // events for which there was no memory
 	hurried atomic.Uint64 // events whose compression a reader did not wait for
 
+	usedByTexts atomic.Int64 // the part of used that the results of Deflate take
+
 	// fillTokens holds a token for each goroutine that compresses older events. There are fewer tokens than coders, so
 	// that new events do not wait.
 	fillTokens chan struct{}

@@ -41,6 +41,11 @@
 // An event that is sent in parts must have one form from the first part to the last. Either the caller keeps
 // the rest and sends it next, or the form is the stored one, which can be made again from any offset.
 //
+// # Text that is compressed already
+//
+// A snapshot of a state is compressed apart from the log, and counts as private text. A subscriber that gets
+// a selection of the log's events can use none of its compressed ones. It has a [Detached] stream.
+//
 // # The end
 //
 // A gzip stream ends with a CRC-32 and the length of all its text. They are not updated for each event; see

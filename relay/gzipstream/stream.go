@@ -165,7 +165,5 @@ func (s *Stream) End(dst []byte, sum *ringbuf.Sum, r *ringbuf.Ring, c ringbuf.Cu
 		return dst
 	}
 	crc, size := sum.Total(at)
-	dst = append(dst, 0x03, 0x00) // an empty final block, with fixed codes
-	dst = binary.LittleEndian.AppendUint32(dst, crc)
-	return binary.LittleEndian.AppendUint32(dst, size)
+	return appendTrailer(dst, crc, size)
 }

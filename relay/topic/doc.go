@@ -17,11 +17,12 @@
 // its login has ended, or because it is a segment and has reached its boundary. After a partition it
 // finds its place in the surviving log (revision, catchup).
 // A plain SSE stream sends runs of the ring's bytes, or their shared gzip form, without a copy, and
-// shrinks to a [Subscriber] of 48 bytes while it does.
+// shrinks to a [Subscriber] of 48 bytes while it does. Gzip streams that begin at about the same time
+// share one compressed snapshot of the state.
 //
 // [Set.Run] owns the goroutines: one that frees unused memory, one for each upstream that is followed, one for each
 // reading of an archive, and one for each topic whose subscribers are sent away. A pace selects events and computes
-// deltas on short-lived goroutines of its own.
+// deltas on short-lived goroutines of its own, and a snapshot is compressed on one.
 //
 // The package limits the number of topics, and the caller that of subscribers. After [Set.Retain],
 // Logs that are a [Retainer], as a cluster and a mirror are, evict by age and memory on their own.

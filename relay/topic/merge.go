@@ -87,6 +87,7 @@ type batch struct {
 	// scratch space
 	item       Item
 	id, places []byte
+	framed     []byte // see Stream.frameDetached
 	position   positionText
 	events     [32]ringbuf.Event
 }

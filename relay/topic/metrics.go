@@ -29,6 +29,7 @@ type metrics struct {
 	events, eventBytes prometheus.Counter
 	lefts, gaps        *prometheus.CounterVec
 	readings           *prometheus.CounterVec
+	snapshots          *prometheus.CounterVec
 	trims              atomic.Uint64 // times that a topic lost events because of Config.Memory
 	gzipSubscribers    atomic.Int64
 	delay              prometheus.Histogram
@@ -86,6 +87,10 @@ func newMetrics(s *Set) *metrics {
 	for _, result := range []string{"done", "failed", "refused"} {
 		m.readings.WithLabelValues(result)
 	}
+	m.snapshots = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_gzip_snapshots_total", Help: "Snapshots compressed, each once for all who join at about the same time, by result."}, []string{"result"})
+	for _, result := range []string{"done", "failed"} {
+		m.snapshots.WithLabelValues(result)
+	}
 	m.delay = register.NewHistogram(prometheus.HistogramOpts{
 		Name:    "freshet_relay_delivery_delay_seconds",
 		Help:    "From an event's commit, by its owner's clock, until it is handed to a subscriber's connection; one delivery a second of each loop, replays left out.",
@@ -105,7 +110,7 @@ func newMetrics(s *Set) *metrics {
 
 	gzip := s.config.Deflater.Stats
 	gauge("freshet_relay_gzip_subscribers", "Streams open now that are compressed.", m.gzipSubscribers.Load)
-	gauge("freshet_relay_gzip_memory_bytes", "Memory of events in compressed form, bounded by compress.memory.", func() int64 { return int64(gzip().Held) })
+	gauge("freshet_relay_gzip_memory_bytes", "Memory of events and snapshots in compressed form, bounded by compress.memory.", func() int64 { return int64(gzip().Held) })
 	counter("freshet_relay_gzip_events_total", "Events compressed, each once for all.", func() uint64 { return uint64(gzip().Events) })
 	counter("freshet_relay_gzip_text_bytes_total", "Bytes of the events compressed, before.", func() uint64 { return uint64(gzip().Text) })
 	counter("freshet_relay_gzip_bytes_total", "Bytes of the events compressed, after.", func() uint64 { return uint64(gzip().Bytes) })

@@ -30,6 +30,7 @@ func (sub *Subscription) Page(limit int) (body []byte, partial bool, err error) 
 	sub.enter(&m, nil, nil)
 	defer sub.charge.release()
 	defer m.leave()
+	sub.takeSnapshot().release()
 	for i := range m.readers {
 		if r := &m.readers[i]; r.sub != nil && sub.every > 0 { // the page is one interval
 			r.pace = &pace{every: sub.every}

@@ -20,7 +20,8 @@ var (
 
 // A Pending is one topic of a Subscription whose stream has not begun. These things must come first:
 //
-//	Join ─▶ the upstream has answered ─▶ the log is complete ─▶ the id has a place in it ─▶ earlier events are read ─▶ Begin
+//	Join ─▶ the upstream has answered ─▶ the log is complete ─▶ the id has a place in it ─▶ earlier events are read
+//	     ─▶ the state is compressed ─▶ Begin
 //
 // Most subscribers have all of them at once. The others wait without a goroutine: their waker is woken when they should
 // check again. Only one goroutine at a time can call the methods.
@@ -44,6 +45,8 @@ type Pending struct {
 	unlisten func()      // removes waker from the topic's audience; nil = it is not there
 	reaches  bool        // see ReachBack
 	reading  *reading    // of earlier events; nil = none
+
+	compressed snapshotRequest
 }
 
 // A need is what a Pending waits for, in this order.
@@ -54,6 +57,7 @@ const (
 	needsLog
 	needsBeginning
 	needsEarlier
+	needsSnapshot
 	needsNothing
 )
 
@@ -63,6 +67,7 @@ var timeouts = [...]time.Duration{
 	needsLog:       5 * time.Second,
 	needsBeginning: 0, // Config.Logs has its own timeout, which also works after a pause of this relay
 	needsEarlier:   0, // the reading has its own timeout
+	needsSnapshot:  snapshotTimeout,
 }
 
 // Over returns ErrEnded or ErrErased if a topic has no more events for a client that begins there. It creates no topic.
@@ -134,6 +139,8 @@ func (p *Pending) lacks(n need) bool {
 			p.reading = t.set.archives.consult(t, p.client)
 		}
 		return p.reading != nil && !p.reading.answered.Load()
+	case needsSnapshot:
+		return p.lacksSnapshot()
 	}
 	if !p.searched {
 		p.searched = true
@@ -200,6 +207,7 @@ func (p *Pending) Finish() error {
 			p.topic.set.archives.leave(p.reading)
 		}
 	}
+	p.finishSnapshot(b)
 	switch {
 	case b.catchup != nil || b.archive != nil || p.from.wantsState():
 	case b.gap == "":
@@ -232,6 +240,7 @@ func (p *Pending) Leave() {
 	if b.archive != nil {
 		p.topic.set.archives.leave(b.archive.reading)
 	}
+	p.compressed.snapshot.release()
 	p.topic.leave()
 	p.topic.set.release(p.topic)
 }

@@ -53,7 +53,7 @@ const (
 	readAgain readResult = iota // it made progress
 	readIdle                    // nothing is left for now, or the reader has an ending
 	readFull                    // the batch refused an item
-	readRun                     // the next item is a run of the ring's bytes; see Stream.nextRun
+	readRun                     // the next item is a run of the ring's bytes or a part of a snapshot; see Stream.nextRun
 )
 
 // read offers items to the batch until that is full or nothing is left.
@@ -80,6 +80,8 @@ func (r *reader) read(b *batch) readResult {
 			result = r.readSource(b)
 		case r.archive != nil:
 			result = r.readArchive(b)
+		case r.state != nil && r.state.compressed:
+			result = r.readCompressedState(b)
 		case r.state != nil:
 			result = r.readState(b)
 		case r.keysAck:

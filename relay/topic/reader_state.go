@@ -58,13 +58,14 @@ func cutStateMark(id string) (place string, offset stateOffset, found bool) {
 
 // stateProgress says how far a client has read the state at its cursor.
 type stateProgress struct {
-	offset    stateOffset
-	head      ringbuf.Cursor  // of the log, when this round began
-	known     *ringbuf.KeySet // keys to leave out; nil = none
-	addedOnly bool            // it adds values to what the client knows, and replaces nothing
-	begun     bool            // freshet.state was sent, or is not due
-	partial   bool            // the client was told that keys are missing
-	resumable bool            // ids carry the offset
+	offset     stateOffset
+	head       ringbuf.Cursor  // of the log, when this round began
+	known      *ringbuf.KeySet // keys to leave out; nil = none
+	addedOnly  bool            // it adds values to what the client knows, and replaces nothing
+	begun      bool            // freshet.state was sent, or is not due
+	partial    bool            // the client was told that keys are missing
+	resumable  bool            // ids carry the offset
+	compressed bool            // the next values come from the stream's snapshot
 }
 
 // oweState owes the client the whole state at the cursor.
@@ -81,6 +82,7 @@ func (r *reader) oweAdded(known *ringbuf.KeySet) {
 
 func (r *reader) restartState() {
 	st := r.state
+	st.compressed = false
 	st.offset, st.head, st.begun = stateOffset{since: r.sub.cursor}, r.ring.Latest(), st.addedOnly
 }
 

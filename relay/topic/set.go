@@ -67,6 +67,7 @@ type Set struct {
 	deltas  budget // see differ
 
 	archives      archives
+	snapshots     snapshots
 	sources       sources
 	alarms        segmentAlarms
 	drainDeadline atomic.Pointer[time.Time] // nil = Drain was not called

@@ -7,6 +7,7 @@ import (
 
 	"freshet/origin/sse"
 	"freshet/relay/clients"
+	"freshet/relay/gzipstream"
 	"freshet/relay/internal/eventloop"
 	"freshet/relay/internal/fanout"
 	"freshet/relay/push"
@@ -27,7 +28,10 @@ type Stream struct {
 	charge     filterCharge
 
 	plain *Subscriber  // of a stream that sends the ring's bytes as they are; else nil
-	sum   *ringbuf.Sum // of the text of a gzip stream; else nil
+	sum   *ringbuf.Sum // of the text of a plain gzip stream; else nil
+
+	detached *gzipstream.Detached // of any other gzip stream; else nil
+	snapshot *snapshotProgress    // nil = none is being sent
 
 	unsent
 	loop uint8 // for its counters
@@ -78,6 +82,8 @@ func (s *Stream) Next(max int) (p []byte, end bool) {
 	case len(s.rest) > 0:
 		p = s.nextRest(max)
 	case s.ending != notEnding:
+	case s.snapshot.owesID():
+		p = s.finishSnapshot(max)
 	case s.sent > 0:
 		p = s.nextPart(max)
 	case len(s.readers) == 1 && s.segment == nil && s.readers[0].isIdle(): // every delivery ends with this call
@@ -102,6 +108,8 @@ func (s *Stream) nextItems(max int) (p []byte, run bool) {
 	var before gzipPlace
 	if s.sum != nil {
 		before = s.gzipPlace()
+	}
+	if s.sum != nil || s.detached != nil {
 		b.max -= gzipFraming
 	}
 	result := s.read(b)
@@ -118,8 +126,16 @@ func (s *Stream) nextItems(max int) (p []byte, run bool) {
 	if b.saved > 0 {
 		s.counters().saved.Add(uint64(b.saved))
 	}
-	if p = b.text; s.sum != nil {
-		p = s.frameGzip(before, p)
+	if s.snapshot != nil {
+		s.reviewSnapshot(b.text)
+	}
+	switch {
+	case s.sum != nil:
+		p = s.frameGzip(before, b.text)
+	case s.detached != nil:
+		p = s.frameDetached(b)
+	default:
+		p = b.text
 	}
 	if len(p) == 0 {
 		return nil, result == readRun
@@ -151,6 +167,9 @@ func (s *Stream) split(text []byte, max int) []byte {
 // If an event does not fit, its rest is copied, so that the client gets all of it even if the ring
 // evicts it meanwhile. Beyond the budget for copies, the rest is read from the ring later.
 func (s *Stream) nextRun(max int) (p []byte, lost bool) {
+	if s.snapshot != nil {
+		return s.nextSnapshotPart(max), false
+	}
 	r, sub := &s.readers[0], s.plain
 	var next run
 	if sub.peek(&next, r.ring, max, s.sum != nil); next.events == 0 {
@@ -210,13 +229,16 @@ func (s *Stream) dropRest() {
 }
 
 // InItem reports whether the stream stands inside an item, so that nothing else may be sent.
-func (s *Stream) InItem() bool { return len(s.rest) > 0 || s.sent > 0 }
+func (s *Stream) InItem() bool { return len(s.rest) > 0 || s.sent > 0 || s.snapshot.owesID() }
 
 // Heartbeat implements push.Body. On a filtered stream it can also bring the client's id up to date.
 func (s *Stream) Heartbeat(max int) []byte {
 	p := s.encoder.Heartbeat()
-	if len(p) > max || s.InItem() || s.ending != notEnding {
+	if len(p) > max || s.InItem() || s.snapshot != nil || s.ending != notEnding {
 		return nil
+	}
+	if s.detached != nil {
+		return s.detachedHeartbeat(max)
 	}
 	if r := &s.readers[0]; r.needsPosition() {
 		b := newBatch(&s.merge, s.encoder, max)
@@ -255,7 +277,10 @@ func clientOf(h *clients.Holder) string {
 func (s *Stream) Close(cause error) {
 	if s.sum != nil {
 		s.closeGzip()
+	} else if s.detached != nil {
+		s.set.metrics.gzipSubscribers.Add(-1)
 	}
+	s.dropSnapshot()
 	s.leave()
 	s.dropRest()
 	s.charge.release()

@@ -27,6 +27,10 @@ type Request struct {
 	// Deltas reports whether a topic's keyed events may come as differences; nil = none may.
 	Deltas func(topic string) bool
 
+	// Gzip prepares for SSEOptions.Gzip: if the stream begins with the whole state of one topic, the
+	// Subscription waits until that is compressed.
+	Gzip bool
+
 	// Mirror asks for Subscription.Replicate or RouteFrame: one topic, without filter, limit, pace or archive.
 	Mirror bool
 
@@ -132,6 +136,9 @@ func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
 		if !req.Mirror {
 			p.Pending.ReachBack()
 		}
+		if req.Gzip && len(sub.parts) == 1 && sub.filters == nil && !p.From.Quiet {
+			p.Pending.compressed.attempts = snapshotAttempts
+		}
 		if p.Pending.filter = filterOf(sub.filters.of(i)); sub.known != nil && p.From.After != "" {
 			p.Pending.filter = sub.known.Intersect(sub.filters[i]).Filter() // the history of the added keys is not wanted
 		}
@@ -196,14 +203,14 @@ func (sub *Subscription) Leave() {
 	sub.charge.release()
 }
 
-// Shares reports whether an SSE stream sends the log's bytes unchanged. Only then can it be compressed.
+// Shares reports whether an SSE stream sends the log's bytes unchanged. Only then can its events be compressed.
 func (req *Request) Shares() bool {
 	return len(req.Parts) == 1 && req.Keys == nil && req.Limits == nil && req.Every == 0 && (req.Deltas == nil || !req.Deltas(req.Parts[0].Topic))
 }
 
 // SSEOptions are the variants of a stream of Server-Sent Events.
 type SSEOptions struct {
-	Gzip bool // only if Request.Shares
+	Gzip bool // only if Request.Shares or Subscription.HasCompressedState
 	Bare bool // for a client without control events: omit all blocks without data
 }
 
@@ -212,7 +219,12 @@ type SSEOptions struct {
 func (sub *Subscription) SSE(holder *clients.Holder, o SSEOptions) push.Body {
 	encoder := sseEncoder{o.Bare}
 	if len(sub.parts) > 1 || sub.filters != nil || sub.every > 0 || sub.deltas != 0 {
-		return sub.Stream(holder, encoder)
+		s := sub.Stream(holder, encoder)
+		if o.Gzip {
+			s.openDetached()
+			s.useSnapshot()
+		}
+		return s
 	}
 	s := idleStreams.Get().(*Stream)
 	if !o.Gzip {
@@ -224,6 +236,7 @@ func (sub *Subscription) SSE(holder *clients.Holder, o SSEOptions) push.Body {
 	s.plain, s.sum = &zipped.Subscriber, &zipped.sum
 	sub.begin(s, holder, encoder)
 	s.openGzip()
+	s.useSnapshot()
 	return zipped
 }
 
@@ -262,6 +275,9 @@ func (sub *Subscription) begin(s *Stream, holder *clients.Holder, encoder Encode
 	}
 	if sub.segmentLength > 0 {
 		sub.beginSegment(&s.merge)
+	}
+	if compressed := sub.takeSnapshot(); compressed != nil {
+		s.snapshot = &snapshotProgress{snapshot: compressed}
 	}
 	s.open(sub.parts)
 }
