@@ -75,6 +75,8 @@ func parseOptions(args []string) (o options, err error) {
 	module := flags.String("nchan", findNchan(), `nchan's module, for the nginx on PATH; "" leaves nchan out`)
 	installedBun, _ := exec.LookPath("bun")
 	bunBinary := flags.String("bun", installedBun, `Bun's binary; "" leaves Bun out`)
+	builtRelease, _ := exec.LookPath("freshet-release")
+	releaseBinary := flags.String("release", builtRelease, `the binary of freshet's last release; "" leaves it out`)
 	rows := flags.String("rows", strings.Join(names, ","), "scenarios to run")
 	flags.IntVar(&o.rounds, "rounds", 3, "trials of each scenario and server")
 	flags.DurationVar(&o.duration, "duration", 3*time.Second, "how long a trial publishes")
@@ -116,6 +118,12 @@ func parseOptions(args []string) (o options, err error) {
 			return o, fmt.Errorf(`-bun: %w; "make compare" installs it`, err)
 		}
 		o.contenders = append(o.contenders, bun(*bunBinary))
+	}
+	if *releaseBinary != "" {
+		if _, err := exec.LookPath(*releaseBinary); err != nil {
+			return o, fmt.Errorf(`-release: %w; "make compare" builds it`, err)
+		}
+		o.contenders = append(o.contenders, lastRelease(*releaseBinary))
 	}
 	return o, nil
 }

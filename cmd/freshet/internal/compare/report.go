@@ -89,7 +89,9 @@ func (r *report) serversOf(m metric) []string {
 	return slices.DeleteFunc(slices.Clone(r.servers), func(name string) bool { return isPeer(name) && name != m.peer })
 }
 
-func isPeer(server string) bool { return server == nchanName || server == bunName }
+func isPeer(server string) bool {
+	return server == nchanName || server == bunName || server == releaseName
+}
 
 // judge returns the cells with the ratio of medians and the target. Either may be empty.
 func (r *report) judge(m metric) (ratio, target string) {

@@ -37,6 +37,7 @@ var scenarios = append([]scenario{
 	{name: "open", run: open, peer: nchanName},
 	{name: "arrival", run: arrival, peer: nchanName},
 	{name: "kickoff", run: kickoff, peer: nchanName},
+	{name: "snapshot", run: snapshot, peer: releaseName, setup: snapshotSetup},
 	{name: "ws-fanout", run: websocketFanout, peer: bunName, setup: setup{webSocket: true}},
 	{name: "ws-post", run: websocketPost, peer: bunName, setup: setup{webSocket: true}},
 }, rateScenarios()...)
