@@ -26,7 +26,7 @@ const quoteKeys = 300 // make three parts
 
 // newQuotes returns a Set whose topic t has a state of quotes, and whose log keeps so many events.
 func newQuotes(t *testing.T, c Config, events int) *testSet {
-	s := newTestSet(t, c, keepEvents(events), func(n *cluster.Node) { n.Limits.Keys, n.Limits.Bytes = 1000, 4 << 20 })
+	s := newTestSet(t, c, keepEvents(events), func(n *cluster.Node) { n.Limits.Keys, n.Limits.Bytes = 1000, 4<<20 })
 	for i := range quoteKeys {
 		mustPublish(t, s, "t", sse.Event{Key: fmt.Sprint("k", i), Data: quote(i)})
 	}
@@ -202,7 +202,7 @@ func TestStateWithoutASnapshot(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c.config.Deflater, _ = ringbuf.NewDeflater(ringbuf.Compression{Memory: 4 << 20})
 				before := c.config.Deflater.Stats().Held
-				s := newTestSet(t, c.config, func(n *cluster.Node) { n.Limits.Keys, n.Limits.Bytes = 1000, 16 << 20 })
+				s := newTestSet(t, c.config, func(n *cluster.Node) { n.Limits.Keys, n.Limits.Bytes = 1000, 16<<20 })
 				for key := range max(10, c.noise/3200) {
 					var data []byte
 					for i := range 100 {

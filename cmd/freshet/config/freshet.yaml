@@ -111,7 +111,7 @@ compress:                     # gzip; each event is compressed once for all subs
                               # smaller
   window: 4KiB                # how far back an event may refer, 512 to 32KiB; a new client gets about
                               # as much uncompressed first
-  memory: 64MiB               # cache of compressed events; when it is full, events are sent
+  memory: 64MiB               # cache of compressed events and snapshots; when it is full, they are sent
                               # uncompressed
   except: []                  # topics that are not compressed. * matches any characters, and
                               # "!scores/*" negates earlier patterns. List topics that mix secrets with
