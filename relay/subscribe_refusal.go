@@ -51,7 +51,6 @@ func (a *arrival) refuse(f *refusal) {
 	case refusalRetry:
 		r.metrics.joined(joinedOverload)
 		if f.problem.after = r.retryTurnedAway(); a.format.eventSource {
-			a.markRefusedSegment(f.problem.after)
 			shortStream(sse.AppendRetry(nil, f.problem.after))
 		} else if !a.refuseBrowser(f.problem) {
 			f.problem.write(w)

@@ -96,14 +96,6 @@ func (a *arrival) segmentHeaders(lifetime time.Duration) {
 	}
 }
 
-// markRefusedSegment tells a cache that a response with status 200 is a refusal, so that it can ask
-// another relay.
-func (a *arrival) markRefusedSegment(retry time.Duration) {
-	if a.format.segment != nil {
-		a.w.Header().Set("Retry-After", wholeSeconds(retry))
-	}
-}
-
 // wholeSeconds rounds up.
 func wholeSeconds(d time.Duration) string {
 	return strconv.Itoa(int((d + time.Second - 1) / time.Second))

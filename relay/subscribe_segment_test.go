@@ -136,13 +136,12 @@ func TestSegmentRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTestRelay(t, Config{Access: access.Config{Secret: segmentSecret, Public: []string{"open", "ended"}}})
 		ask(r, "POST", "/events/ended?end=true", "last")
-		want := func(target string, status int) http.Header {
+		want := func(target string, status int) {
 			t.Helper()
 			w := ask(r, "GET", "/events/"+target, "", "Accept", "text/event-stream")
 			if w.Code != status || !strings.HasPrefix(w.Header().Get("Cache-Control"), "no-store") {
 				t.Errorf("%s: %d %v, want %d and no-store", target, w.Code, w.Header(), status)
 			}
-			return w.Header()
 		}
 		want("open?segment=1s&control=bare", 400)
 		want("open?segment=1s&every=2s", 400)
@@ -151,9 +150,7 @@ func TestSegmentRefusals(t *testing.T) {
 		want("ended?segment=1s", 204)
 		want("ended?segment=3s&from=start&control=bare", 200) // an ordinary stream
 		r.beginDrain()
-		if want("open?segment=1s", 200).Get("Retry-After") == "" {
-			t.Error("a cache cannot tell the refusal from a segment")
-		}
+		want("open?segment=1s", 200)
 	})
 }
 
