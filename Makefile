@@ -29,7 +29,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.8.0
 
 # What the tests start besides Go: a command and the Debian package that has it.
 NEEDS   := chromium:chromium nghttp:nghttp2-client gtlsclient:ngtcp2-client node:nodejs npm:npm python3:python3 php:php-cli curl:curl buildah:buildah cc:gcc
-SERVERS := nginx:nginx nginx:libnginx-mod-nchan haproxy:haproxy varnishd:varnish caddy:caddy prometheus:prometheus promtool:prometheus nats-server:nats-server redis-server:redis-server
+SERVERS := nginx:nginx nginx:libnginx-mod-nchan haproxy:haproxy varnishd:varnish traffic_server:trafficserver caddy:caddy prometheus:prometheus promtool:prometheus nats-server:nats-server redis-server:redis-server
 
 SUDO  := $(if $(filter 0,$(shell id -u)),,sudo)
 
@@ -210,7 +210,7 @@ $(BIN)/servers/.unpacked: Makefile | packages
 	@for program in $(foreach s,$(SERVERS),$(firstword $(subst :, ,$s))); do \
 		for at in $(@D)/usr/*bin/$$program; do \
 			[ -x $$at ] || continue; \
-			printf '#!/bin/sh\nLD_LIBRARY_PATH=%s exec %s "$$@"\n' "$$(echo $(@D)/usr/lib/*-linux-gnu)" $$at >$(BIN)/$$program; \
+			printf '#!/bin/sh\nLD_LIBRARY_PATH=%s exec %s "$$@"\n' "$$(echo $(@D)/usr/lib/*-linux-gnu $(@D)/lib/*-linux-gnu $(@D)/usr/lib/trafficserver | tr ' ' :)" $$at >$(BIN)/$$program; \
 			chmod +x $(BIN)/$$program; \
 		done; \
 	done; touch $@

@@ -1,0 +1,295 @@
+package story
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"freshet/cmd/freshet/bench"
+	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/internal/caches"
+)
+
+var cacheKinds = []caches.Kind{caches.Varnish, caches.TrafficServer, caches.Nginx}
+
+// ignoreVary makes Varnish a cache that knows no Vary but Accept-Encoding.
+const ignoreVary = "sub vcl_backend_response { unset beresp.http.Vary; }\n"
+
+// startCache runs a cache with the configuration of deploy/cdn, and returns its URL.
+func startCache(t *testing.T, kind caches.Kind, vcl string, relays ...string) string {
+	t.Helper()
+	c := caches.Config{Kind: kind, Source: sourceRoot + "/deploy/cdn", VCL: vcl}
+	var err error
+	if c.Dir, err = os.MkdirTemp("", "cache"); err != nil { // a short path, for its sockets
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(c.Dir) })
+	for i := range c.Relays {
+		c.Relays[i] = strings.TrimPrefix(relays[i%len(relays)], "http://")
+	}
+	cache, err := caches.Start(c)
+	if errors.Is(err, exec.ErrNotFound) {
+		t.Skipf("%s is not installed; make test does that", kind)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cache.Stop)
+	return "http://" + cache.Address
+}
+
+func startBehindCache(t *testing.T, settings ...string) *program {
+	flags := plainFlags("127.0.0.1:0", append(settings, "listen.health=true", "listen.proxies=127.0.0.1")...)
+	return startProgram(t, append(flags, "-set", "retry=1s")...)
+}
+
+const cdnPage = `<!doctype html><script type="module">
+const query = new URLSearchParams(location.search), cache = query.get("cache");
+const seen = [], gaps = [];
+window.report = () => JSON.stringify([new Set(seen).size, seen.length, gaps]);
+if (query.get("by") === "script") {
+  const { follow } = await import(cache + "/freshet.js");
+  const match = follow("match", { from: "start", segment: "1s", share: false });
+  match.on("message", ({ text }) => seen.push(text));
+  match.on("gap", (gap) => gaps.push(gap));
+} else {
+  const source = new EventSource(cache + "/events/match?from=start&segment=1s");
+  source.onmessage = ({ data }) => seen.push(data);
+  source.addEventListener("freshet.gap", ({ data }) => gaps.push(data));
+  source.onerror = () => source.readyState === EventSource.CLOSED && gaps.push("closed");
+}
+</script>`
+
+// Pages behind the real caches get every event once: through a partition, and after their relay was
+// killed, from a mirror.
+func TestCDNInBrowser(t *testing.T) {
+	t.Parallel()
+	relayCommand(t)
+	s := newClusterStage(t, 3, func(c *config.Config) {
+		c.CDN.Vary, c.Listen.Health, c.Retry = true, true, time.Second
+	})
+	first, others := s.members[0], s.members[1:]
+	mirror := startBehindCache(t, "mirror.of="+others[0].url, "cdn.vary=true").URL("plain")
+	cautious := startBehindCache(t, "mirror.of="+first.url+","+others[0].url).URL("plain")
+	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, cdnPage) }))
+	defer site.Close()
+	open := startBrowser(t)
+	tabs := map[string]browserTab{}
+	view := func(name, cache, by string) {
+		tabs[name+" by "+by] = open(site.URL + "/?" + url.Values{"cache": {cache}, "by": {by}}.Encode())
+	}
+	for _, kind := range cacheKinds {
+		cache := startCache(t, kind, "", first.url, mirror)
+		view(string(kind), cache, "script")
+		view(string(kind), cache, "EventSource")
+	}
+	view("a cache that ignores Vary", startCache(t, caches.Varnish, ignoreVary, cautious), "script")
+
+	// publish has each side publish for longer than two segments, and returns the number of all events.
+	total := 0
+	publish := func(phase string, at ...*member) int {
+		var posters []*poster
+		for _, m := range at {
+			posters = append(posters, post(t, phase+"-"+m.name, "match", 10, 25, func(int) string { return m.url }))
+		}
+		for _, p := range posters {
+			p.awaitAcked(25)
+			total += 25
+		}
+		return total
+	}
+	wantEvents := func(n int) {
+		t.Helper()
+		want := fmt.Sprintf("[%d,%[1]d,[]]", n)
+		for name, tab := range tabs {
+			eventually(t, fmt.Sprintf("the page behind %s reports %s", name, want), func() (string, bool) {
+				got := tab.evaluate(`window.report?.() ?? "nothing"`)
+				return got, got == want
+			})
+		}
+	}
+	wantEvents(publish("calm", first))
+
+	s.net.Partition(names(s.members[:1]), names(others))
+	first.awaitMembers(1)
+	others[0].awaitMembers(2)
+	publish("parted", first, others[0])
+	s.net.Heal()
+	s.awaitMembers(3)
+	wantEvents(publish("healed", first))
+
+	first.kill()
+	wantEvents(publish("killed", others[0]))
+}
+
+// Viewers who keep arriving cost the relay a few requests for each segment, and an EventSource is
+// told to wait while no relay is there.
+func TestCDNCollapses(t *testing.T) {
+	t.Parallel()
+	for _, kind := range cacheKinds {
+		t.Run(string(kind), func(t *testing.T) {
+			t.Parallel()
+			relay := startBehindCache(t, "cdn.vary=true")
+			cache := startCache(t, kind, "", relay.URL("plain"))
+			const keys, viewers = 200, 40
+			for key := range keys {
+				exchange{Method: "POST", Path: fmt.Sprint("/events/match?key=", key), Body: strings.Repeat("x", 200), Status: http.StatusCreated}.check(t, relay.URL("plain"))
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			began := time.Now()
+			var following sync.WaitGroup
+			for i := range viewers {
+				following.Go(func() {
+					time.Sleep(time.Duration(i) * 50 * time.Millisecond) // their arrival
+					followThreeSegments(ctx, t, cache+"/events/match?from=state&segment=1s", i%2 == 0, keys)
+				})
+			}
+			following.Wait()
+			// Each second has a request of newcomers, and one for each way of sending the id.
+			requests := relay.metric(t, `freshet_relay_streams_ended_total{cause="segment"}`)
+			if most := 3 * (time.Since(began).Seconds() + 1); requests == 0 || requests > most {
+				t.Errorf("%d requests became %.0f, want at most %.0f", 3*viewers, requests, most)
+			}
+			runGuide(t, cache, kind == caches.Varnish)
+
+			if kind == caches.TrafficServer {
+				return // it cannot make up an event stream
+			}
+			_ = relay.Kill()
+			request, _ := http.NewRequestWithContext(ctx, "GET", cache+"/events/other?segment=1s", nil)
+			request.Header.Set("Accept", "text/event-stream")
+			if response, text := fetch(t, request); response.StatusCode != 200 || text != "retry: 3000\n" || response.Header.Get("Content-Type") != "text/event-stream" {
+				t.Errorf("without a relay: %s %v %q", response.Status, response.Header, text)
+			}
+		})
+	}
+}
+
+func fetch(t *testing.T, request *http.Request) (*http.Response, string) {
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Error(err)
+		return new(http.Response), ""
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Error(err)
+	}
+	return response, string(text)
+}
+
+var segmentEnd = regexp.MustCompile(`retry: 25\nid: (.+)\n\n$`)
+
+func followThreeSegments(ctx context.Context, t *testing.T, target string, byHeader bool, keys int) {
+	var all, id string
+	for range 3 {
+		request, _ := http.NewRequestWithContext(ctx, "GET", target, nil)
+		if id != "" && byHeader {
+			request.Header.Set("Last-Event-ID", id)
+		} else if id != "" {
+			request.URL.RawQuery += "&last_event_id=" + id
+		}
+		_, text := fetch(t, request)
+		end := segmentEnd.FindStringSubmatch(text)
+		if end == nil || end[1] == id {
+			t.Errorf("the segment after %q is %.300q", id, text)
+			return
+		}
+		all, id = all+text, end[1]
+	}
+	if got := strings.Count(all, "key: "); got != keys {
+		t.Errorf("a viewer got %d values of %d", got, keys)
+	}
+}
+
+// runGuide runs the three commands with which the guide checks a deployment.
+func runGuide(t *testing.T, cache string, streams bool) {
+	guide, err := os.ReadFile(sourceRoot + "/docs/guides/cdn.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	commands := regexp.MustCompile(`(?m)^curl (?:.*\\\n)*.*$`).FindAllString(string(guide), -1)
+	if len(commands) != 3 {
+		t.Fatalf("the guide has the commands %q", commands)
+	}
+	wants := []string{`^event: freshet.open\n$`, `^(?: *\d+ retry: \d+\n){1,2}$`, `^event: freshet.gap\n$`}
+	for i, command := range commands {
+		if i == 0 && !streams {
+			continue
+		}
+		cmd := exec.Command("sh", "-c", command)
+		cmd.Env = append(cmd.Environ(), "URL="+cache+"/events/check")
+		if out, _ := cmd.Output(); !regexp.MustCompile(wants[i]).Match(out) {
+			t.Errorf("%s prints %q", command, out)
+		}
+	}
+}
+
+// The last id of a segment resumes exactly at 0.3.0, also that of several topics or of an empty one.
+func TestReleaseResumesSegments(t *testing.T) {
+	forReleases(t, releases[2:], func(t *testing.T, release release) {
+		relay := startProgram(t, plainFlags("127.0.0.1:0")...).URL("plain")
+		old := startCommand(t, releaseCommand(release.dir(t), plainFlags("127.0.0.1:0")...)).URL("plain")
+		oldMirror := startCommand(t, releaseCommand(release.dir(t), plainFlags("127.0.0.1:0", "mirror.of="+relay)...)).URL("plain")
+		for _, pair := range [][3]string{{relay, relay, oldMirror}, {old, startMirror(t, old).URL("plain"), old}} {
+			publisher, cuts, resumes := pair[0], pair[1], pair[2]
+			publish := func(topic, data string) {
+				exchange{Method: "POST", Path: "/events/" + topic + "?key=k&id=" + data, Body: data, Status: http.StatusCreated}.check(t, publisher)
+			}
+			publish("a", "before")
+			ids := map[string]string{}
+			for _, query := range []string{"topic=a", "topic=empty", "topic=a&topic=empty"} {
+				request, _ := http.NewRequest("GET", cuts+"/events?from=state&segment=1s&"+query, nil)
+				_, text := fetch(t, request)
+				end := segmentEnd.FindStringSubmatch(text)
+				if end == nil {
+					t.Fatalf("%s: %q", query, text)
+				}
+				ids[query] = end[1]
+			}
+			publish("a", "after")
+			publish("empty", "after")
+			for query, id := range ids {
+				eventually(t, "0.3.0 resumes after "+id, func() (string, bool) {
+					request, _ := http.NewRequest("GET", resumes+"/events?from=state&format=json&"+query+"&last_event_id="+id, nil)
+					_, page := fetch(t, request)
+					exact := !regexp.MustCompile(`before|gap|reset`).MatchString(page)
+					return page, exact && strings.Count(page, `"data":"after"`) == strings.Count(query, "topic=")
+				})
+			}
+		}
+	})
+}
+
+// freshet bench fails unless each subscriber gets every event once and in order.
+func TestBenchFollowsSegments(t *testing.T) {
+	t.Parallel()
+	relay := startProgram(t, append(plainFlags("127.0.0.1:0"), "-public", "127.0.0.1:0", "-set", "tls.self_signed=true")...)
+	for name, load := range map[string]bench.Load{
+		"h1":           {URL: relay.URL("plain")},
+		"h2 with gzip": {URL: relay.URL("public"), Insecure: true, Streams: 3, Gzip: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			load.Segment, load.Connections, load.Duration = "1s", 3, time.Second
+			if _, err := load.Run(t.Context()); err != nil {
+				t.Error(err)
+			}
+			if relay.metric(t, `freshet_relay_streams_ended_total{cause="segment"}`) == 0 {
+				t.Error("no segment has ended")
+			}
+		})
+	}
+}

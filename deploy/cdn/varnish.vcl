@@ -1,0 +1,88 @@
+# Varnish as the cache for segments: /etc/varnish/default.vcl. The relays need:
+#
+#   listen: {proxies: [Varnish's address], health: true}
+#   cdn: {vary: true}
+#
+# Each viewer takes a thread, and all return at once. For 5,000 viewers in two pools, start varnishd with
+#   -p thread_pool_min=2600 -p thread_pool_max=5000 -p thread_queue_limit=5000 -p listen_depth=4096
+vcl 4.1;
+
+import directors;
+
+probe default {
+  .url = "/readyz";
+  .interval = 1s;
+  .window = 3;
+  .threshold = 2;
+  .initial = 2;
+}
+
+# between_bytes_timeout must exceed the relays' heartbeat (15s).
+backend relay1 { .host = "10.0.0.1:8080"; .connect_timeout = 1s; .between_bytes_timeout = 20s; }
+backend relay2 { .host = "10.0.0.2:8080"; .connect_timeout = 1s; .between_bytes_timeout = 20s; }
+backend relay3 { .host = "10.0.0.3:8080"; .connect_timeout = 1s; .between_bytes_timeout = 20s; }
+
+sub vcl_init {
+  new relays = directors.fallback(sticky = true); # one relay at a time: the sides of a partition differ
+  relays.add_backend(relay1);
+  relays.add_backend(relay2);
+  relays.add_backend(relay3);
+}
+
+sub vcl_recv {
+  set req.backend_hint = relays.backend();
+  if (req.http.Upgrade ~ "(?i)^websocket$") {
+    return (pipe);
+  }
+  if (req.method == "GET" && req.url ~ "^/events.*[?&]segment=(1|2|5|10|30|60)s(&|$)") {
+    return (hash); # also with a cookie: the relay says which responses are private
+  }
+  if (req.url ~ "^/events") {
+    set sess.send_timeout = 1d;
+    return (pass);
+  }
+}
+
+# Varnish would fetch gzip for all, and then hold it back while it decompresses it for some. So each
+# encoding is an object of its own.
+sub vcl_hash {
+  set req.http.Viewer-Accepts-Gzip = (req.http.Accept-Encoding ~ "gzip");
+  hash_data(req.http.Viewer-Accepts-Gzip);
+}
+
+sub vcl_backend_fetch {
+  if (bereq.http.Viewer-Accepts-Gzip != "true") {
+    unset bereq.http.Accept-Encoding;
+  }
+  unset bereq.http.Viewer-Accepts-Gzip;
+}
+
+sub vcl_pipe {
+  set bereq.http.Upgrade = req.http.Upgrade;
+  set bereq.http.Connection = "Upgrade, close";
+}
+
+sub vcl_backend_response {
+  if (!bereq.uncacheable && beresp.http.Cache-Control ~ "^no-store") {
+    # A refusal concerns one viewer. Unless it is forgotten at once, all who wait go to the relay together.
+    set beresp.ttl = 0s;
+    set beresp.grace = 0s;
+    set beresp.uncacheable = true;
+    return (deliver);
+  }
+}
+
+sub vcl_backend_error {
+  if (bereq.method == "GET" && bereq.http.Accept ~ "text/event-stream") {
+    # Any other status would stop an EventSource for good.
+    set beresp.status = 200;
+    set beresp.http.Content-Type = "text/event-stream";
+    set beresp.http.Cache-Control = "no-store";
+    set beresp.http.Access-Control-Allow-Origin = "*";
+    set beresp.ttl = 1s;
+    set beresp.grace = 0s;
+    set beresp.body = {"retry: 3000
+"};
+    return (deliver);
+  }
+}
