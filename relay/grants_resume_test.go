@@ -58,7 +58,7 @@ func TestOnlyLimitedStatesHaveMarkedIDs(t *testing.T) {
 		{"from=state&control=off", marked, granting(t, `"a", "b"`)},
 	} {
 		body := ask(r, "GET", "/events/q?format=json&"+c.query, "", append(c.login, "Last-Event-ID", c.id)...).Body.String()
-		if !strings.HasPrefix(body, `{"events":[{"topic":"q","id":"second","key":"a","data":"2"}]`) || strings.Contains(body, "~") {
+		if !strings.HasPrefix(body, `{"events":[{"topic":"q","id":"second","key":"a","data":"2",`) || strings.Contains(body, "~") {
 			t.Errorf("%s after %s: %s", c.query, c.id, body)
 		}
 	}

@@ -179,6 +179,7 @@ components:
         remove: {type: boolean}
         delta: {type: string, enum: [fossil], description: "On a WebSocket with delta=true, data is a delta."}
         data: {type: string}
+        time: {type: string, format: date-time, description: "On a page, the event's commit."}
     Page:
       type: object
       required: [events, id, more]
@@ -188,6 +189,7 @@ components:
         more: {type: boolean}
         reset: {type: array, items: {type: string}, description: Topics whose state begins on this page.}
         partial: {type: boolean}
+        truncated: {type: boolean, description: The log begins after the time in from.}
         ended: {type: boolean}
         gap: {$ref: "#/components/schemas/Gap"}
         source: {$ref: "#/components/schemas/Source"}

@@ -55,14 +55,15 @@ func (sub *Subscription) Page(limit int) (body []byte, partial bool, err error) 
 		}
 	}
 	members := mustJSON(struct {
-		ID      string          `json:"id"`
-		More    bool            `json:"more"`
-		Gap     json.RawMessage `json:"gap,omitempty"`
-		Reset   []string        `json:"reset,omitempty"`
-		Partial bool            `json:"partial,omitempty"`
-		Ended   bool            `json:"ended,omitempty"`
-		Source  json.RawMessage `json:"source,omitempty"`
-	}{string(m.appendPlaces(nil, max(0, p.newest))), more, p.gap, reset, p.partial, m.ending == EndingTopic, p.source})
+		ID        string          `json:"id"`
+		More      bool            `json:"more"`
+		Gap       json.RawMessage `json:"gap,omitempty"`
+		Reset     []string        `json:"reset,omitempty"`
+		Partial   bool            `json:"partial,omitempty"`
+		Truncated bool            `json:"truncated,omitempty"`
+		Ended     bool            `json:"ended,omitempty"`
+		Source    json.RawMessage `json:"source,omitempty"`
+	}{string(m.appendPlaces(nil, max(0, p.newest))), more, p.gap, reset, p.partial, sub.isTruncated(), m.ending == EndingTopic, p.source})
 	body = slices.Concat([]byte(`{"events":[`), b.text, []byte("],"), members[1:], []byte("\n"))
 	counters := &sub.set.metrics.delivered[0]
 	counters.events.Add(uint64(b.delivered))
@@ -79,7 +80,7 @@ func (*page) Append(dst []byte, it *Item) []byte {
 	if len(dst) > 0 {
 		dst = append(dst, ',')
 	}
-	return it.AppendJSON(dst)
+	return appendTime(it.AppendJSON(dst), it.Event.Commit)
 }
 
 func (*page) Heartbeat() []byte { return nil }
