@@ -111,7 +111,7 @@ bench: build ## run the comparison with nchan, the load suites and the microbenc
 	go test -run '^$$' -bench . -timeout $(TIMEOUT) ./...
 
 .PHONY: compare
-compare: build $(BIN)/servers/.unpacked $(BIN)/bun ## benchmark freshet beside nginx with nchan, and Bun (ARGS="-h" lists the flags)
+compare: build $(BIN)/servers/.unpacked $(BIN)/bun $(BIN)/freshet-release ## benchmark freshet beside nginx with nchan, Bun and its last release (ARGS="-h" lists the flags)
 	go run ./cmd/freshet/internal/compare $(ARGS)
 
 .PHONY: chaos
@@ -189,6 +189,14 @@ $(BIN)/apidiff:
 
 $(BIN)/bun: | packages
 	@npm install --prefix $@.npm --no-save --silent --no-audit --no-fund $(BUN) && ln -sf bun.npm/node_modules/.bin/bun $@
+
+# The last release, 0.3.0. A source archive lacks its commit, and then compares without it.
+LAST_RELEASE := 716fa84
+$(BIN)/freshet-release: Makefile
+	@if git cat-file -e '$(LAST_RELEASE)^{commit}' 2>/dev/null; then \
+		source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $(LAST_RELEASE) | tar -x -C "$$source" && \
+		CGO_ENABLED=0 go build -C "$$source" -trimpath -buildvcs=false -o $@ ./cmd/freshet; \
+	fi
 
 $(BIN)/pebble:
 	@GOBIN=$(BIN) go install $(PEBBLE)
