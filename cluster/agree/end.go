@@ -41,6 +41,12 @@ func (t *topic) ended() Ending {
 
 func (t *topic) hasEnded() bool { return t.ended() != 0 }
 
+// hasExpired says that a topic has ended so long ago that only its users keep it.
+func (r *Relay) hasExpired(t *topic) bool {
+	end := t.ended()
+	return end != 0 && r.clock.Sub(end.time()) >= r.knownFor(t, end)
+}
+
 // knownFor returns how long the end of a topic is remembered.
 func (r *Relay) knownFor(t *topic, e Ending) time.Duration {
 	if e.Erased() {

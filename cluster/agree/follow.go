@@ -73,6 +73,9 @@ func (r *Relay) follow(t *topic) {
 // Then each event crosses between two regions once. Trouble can leave a follower with another parent. This waits until all is quiet, and
 // is rare, because subscribers wait for a second if the new parent cannot serve.
 func (r *Relay) rejoin(t *topic) bool {
+	if t.empty() || r.hasExpired(t) { // no event crosses, and the owner would drop the topic during the change
+		return false
+	}
 	u := &t.up
 	want, self := r.regionalParent(t), r.cfg.Name
 	switch {
