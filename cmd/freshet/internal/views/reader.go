@@ -50,6 +50,9 @@ type progress struct {
 	// wholeAfter is the newest event that was skipped. All between it and the cursor were read.
 	wholeAfter uint64
 
+	// lastWithheld is the newest event of the log with a patch that was withheld; 0 = there is none.
+	lastWithheld uint64
+
 	// lastBeat is when the newest interval of Every began. midBeat says that a step has stopped short
 	// of that beat's events, so the next one does not wait.
 	lastBeat time.Time

@@ -14,13 +14,13 @@ import (
 // A place is a key of an output topic.
 type place struct{ topic, key string }
 
-// A trial is a run of programs over the events that a start from the state would skip.
+// A trial is a run of programs over all that a source has.
 type trial struct {
 	programs []writer
 	events   []ringbuf.Event // that are left: the state and the retained ones, in order
 	inState  map[uint64]bool // by sequence
 
-	// skipped has the places whose newest value so far comes from an event outside the state.
+	// skipped has the places whose newest value so far comes from an event that would be skipped.
 	skipped map[place]bool
 	// merges says that an item was a patch. That settles the matter, and ends the trial.
 	merges bool
@@ -46,7 +46,7 @@ func (r *reader) start(programs []writer) {
 			r.trial.inState[in.At.Seq] = true
 		}
 	}
-	r.trial.events = inOrder(state, retained(ring, at))
+	r.trial.events = inOrder(state, retained(ring, ringbuf.CursorAfter(r.log.Head)))
 }
 
 // startAt begins with the state as of a place. merges says that a program outputs patches.
@@ -85,7 +85,7 @@ func (s *step) try() bool {
 		}
 		for _, p := range t.programs {
 			items, _ := p.run(s.round.runner, nil, p.sources, e.Body) // if the event counts, it fails again
-			t.note(items, t.inState[e.At.Seq])
+			t.note(items, t.inState[e.At.Seq] || e.At.Seq > r.cursor.Seq())
 		}
 	}
 	r.trial = nil
@@ -96,13 +96,14 @@ func (s *step) try() bool {
 	return true
 }
 
-func (t *trial) note(items []origin.Output, inState bool) {
+// note takes the items of an event. passes says that a start from the state passes that event on.
+func (t *trial) note(items []origin.Output, passes bool) {
 	for i := range items {
 		e := &items[i].Event
 		t.merges = t.merges || isPatch(&items[i])
 		switch at := (place{e.Topic, e.Key}); {
 		case e.Key == "":
-		case inState || e.Remove:
+		case passes || e.Remove:
 			delete(t.skipped, at)
 		default:
 			t.skipped[at] = true

@@ -217,6 +217,11 @@ func (s *step) next() bool {
 			if !ok {
 				return false
 			}
+			if s.awaitsRecord(&e) {
+				s.halt()
+				s.due, s.recordedAt = s.now.Add(recordBusyEvery), time.Time{}
+				return false
+			}
 			c.input = s.inputOf(&e, s.Every > 0)
 		}
 		due := s.dueOf(c.Commit, s.now)

@@ -112,8 +112,8 @@ func (s *step) writeLoss(key *string) *need {
 		key = s.keyInReach()
 	}
 	// A source's repair begins with a gap. In an output with other sources that would undo their repairs,
-	// and it adds nothing while the output is marked.
-	if key == nil && s.precedesReset() {
+	// and it adds nothing while the output is marked, unless the source has forgotten keys that it passed on.
+	if key == nil && s.precedesReset() && s.log.Ring.LossCause() == ringbuf.LostElsewhere {
 		shared := slices.DeleteFunc(slices.Clone(topics), s.writesAlone)
 		if need := s.round.needRings(shared...); need != nil {
 			return need
@@ -225,9 +225,10 @@ func (s *step) mayHaveMissed(output *ringbuf.Ring, key string) bool {
 	if s.isList() && key == s.topic { // the losses of other sources do not matter
 		return s.losses.keyLost
 	}
-	// A source that has lost keys otherwise than to its own limits has lost events that no view has seen.
+	// The view has seen the keys that a source has lost to its own limits, unless it has skipped events.
 	source := s.log.Ring
 	sourceKey, _ := ringbuf.KeyOf(s.current.Body)
-	lacksEvents := len(sourceKey) > 0 && source.Partial() && source.LossCause() == ringbuf.LostElsewhere
+	sawAll := source.LossCause() != ringbuf.LostElsewhere && s.wholeAfter == 0
+	lacksEvents := len(sourceKey) > 0 && source.Partial() && !sawAll
 	return lacksEvents || s.inBacklog() || output.Outdated(nil)
 }

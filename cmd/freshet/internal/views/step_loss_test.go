@@ -114,3 +114,17 @@ func TestRepairLeavesAListPartialThatLacksKeys(t *testing.T) {
 		r.wantState("few/list", 2, false)
 	})
 }
+
+func TestWithheldPatchStaysWithheldAtARestart(t *testing.T) {
+	play(t, merging, func(r *rig) {
+		r.post("p/x", `k={"a":1}`, "gap")
+		r.pass(5200 * time.Millisecond) // the cursor was just recorded, and the next record is far
+		r.post("p/x", `k={"old":1}`)
+		r.stop()
+		r.start()
+		r.post("p/x", `k={"whole":true}`)
+		r.stop()
+		r.start()
+		r.want("w/p/x", `k={"a":1}`, "gap", `k={"whole":true}`)
+	})
+}

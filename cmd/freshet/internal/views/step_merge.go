@@ -94,6 +94,7 @@ func (s *step) resolve(item *origin.Output) bool {
 			t.doubts = append(t.doubts, e.Key)
 		default:
 			s.report(reasonWithheld, errWithheld)
+			s.lastWithheld = s.current.At.Seq
 			return false
 		}
 		e.Data = mergepatch.Apply(base, e.Data)
@@ -134,6 +135,14 @@ func (s *step) baseOf(topic, key string) ([]byte, mergepatch.Verdict) {
 	}
 	base, _ := t.Get(key)
 	return base.Data, t.Judge(key)
+}
+
+// awaitsRecord reports whether the cursor must be recorded before an event is passed on. A withheld patch
+// leaves no number in the output. If a successor repeated it after the outputs of a later epoch, which has
+// numbers of its own, it would change a newer value.
+func (s *step) awaitsRecord(e *ringbuf.Event) bool {
+	unrecorded := s.lastWithheld > 0 && s.lastWithheld >= s.recorded.next
+	return unrecorded && e.At.Epoch != s.log.Ring.Before(s.cursor).Epoch
 }
 
 // hasGapAfter reports whether a gap may follow an event.

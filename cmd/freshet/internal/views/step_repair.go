@@ -107,7 +107,7 @@ func (s *step) continueRepair() *need {
 // A yield is what the outputs of a source should have, judged by its log.
 type yield struct {
 	// keys has the keys that the log writes, by topic. Those that are true must be in the output by now.
-	// The others are removed, or on their way.
+	// The others have an event on its way.
 	keys map[string]map[string]bool
 	// unsure says that keys may lack some: the source is partial, or the program fails on its state.
 	unsure bool
@@ -123,9 +123,12 @@ func (s *step) yieldOf(view *rules, source string, ring *ringbuf.Ring) *yield {
 			return ringbuf.HeaderOf(e.Body).Op != ringbuf.OpUnkeyed
 		}))
 	}
-	note := func(topic, key string, present bool) {
+	note := func(topic, key string, passed, removes bool) {
 		keys := y.keys[topic]
-		put(&keys, key, present)
+		put(&keys, key, passed)
+		if passed && removes {
+			delete(keys, key)
+		}
 		y.keys[topic] = keys
 	}
 	for _, e := range events {
@@ -136,7 +139,7 @@ func (s *step) yieldOf(view *rules, source string, ring *ringbuf.Ring) *yield {
 		h := ringbuf.HeaderOf(e.Body)
 		passed := !e.Commit.After(s.repair.commit) && !view.dueOf(e.Commit, s.now).After(s.now)
 		if view.program == nil {
-			note(view.outputOf(source), string(h.Key), passed && h.Op == ringbuf.OpSet)
+			note(view.outputOf(source), string(h.Key), passed, h.Op == ringbuf.OpRemove)
 			continue
 		}
 		items, err := view.run(s.round.runner, nil, source, e.Body)
@@ -145,7 +148,7 @@ func (s *step) yieldOf(view *rules, source string, ring *ringbuf.Ring) *yield {
 			// The program may turn a removal into a value, but a restatement does not repeat that.
 			out := &items[i].Event
 			if out.Key != "" && (h.Op != ringbuf.OpRemove || out.Remove || !passed) {
-				note(out.Topic, out.Key, passed && !out.Remove)
+				note(out.Topic, out.Key, passed, out.Remove)
 			}
 		}
 	}
