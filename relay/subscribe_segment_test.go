@@ -84,6 +84,7 @@ func TestSegmentIDsFromTheFuture(t *testing.T) {
 		{ids[10], ids[20], "s-maxage=25,"},
 		{ids[40], ids[10], "s-maxage=1,"},
 		{"zz-5~" + boundary, ids[20], "no-store"},
+		{"guessed", ids[10], "s-maxage=1,"},
 	} {
 		synctest.Test(t, func(t *testing.T) { // its clock starts over
 			time.Sleep(5 * time.Second)

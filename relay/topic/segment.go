@@ -67,9 +67,13 @@ func newSegment(sub *Subscription, now time.Time) *segment {
 		}
 		g.lifetime = g.boundary.Sub(now) + length // for viewers who are a little behind
 	}
-	if premature && !sub.resumesExactly() {
-		// Somebody may have guessed the crowd's next id, and asked before its event existed.
+	// Somebody may have guessed the id that others will have, and asked before its event existed.
+	switch {
+	case sub.knowsPlaces():
+	case premature:
 		g.lifetime = 0
+	default:
+		g.lifetime = time.Second // enough for a crowd that returns to a relay that has lost its log
 	}
 	return g
 }
@@ -90,13 +94,13 @@ func (sub *Subscription) previousBoundary(now time.Time) (latest time.Time) {
 	return latest
 }
 
-// resumesExactly reports whether the logs have all the places of the client's id.
-func (sub *Subscription) resumesExactly() bool {
+// knowsPlaces reports whether all places of the client's id are, or were, in the logs.
+func (sub *Subscription) knowsPlaces() bool {
 	for _, p := range sub.parts {
 		if p.Pending == nil {
 			continue
 		}
-		if b := p.Pending.beginning.Load(); b.gap != "" || b.catchup != nil {
+		if b := p.Pending.beginning.Load(); b.gap == gapUnknown || b.catchup != nil {
 			return false
 		}
 	}
