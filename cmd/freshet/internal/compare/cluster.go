@@ -42,6 +42,7 @@ func startCluster(start func(i int) (*server, error)) (*server, error) {
 	for _, node := range nodes {
 		if node != nil {
 			all.include(node)
+			all.plains = append(all.plains, node.plain)
 		}
 	}
 	if err != nil {

@@ -38,6 +38,7 @@ var scenarios = append([]scenario{
 	{name: "arrival", run: arrival, peer: nchanName},
 	{name: "kickoff", run: kickoff, peer: nchanName},
 	{name: "snapshot", run: snapshot, peer: releaseName, setup: snapshotSetup},
+	{name: "cdn", run: cdn, setup: cdnSetup},
 	{name: "ws-fanout", run: websocketFanout, peer: bunName, setup: setup{webSocket: true}},
 	{name: "ws-post", run: websocketPost, peer: bunName, setup: setup{webSocket: true}},
 }, rateScenarios()...)

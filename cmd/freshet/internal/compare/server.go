@@ -37,6 +37,7 @@ type contender struct {
 // A server is a running contender.
 type server struct {
 	public, plain string   // HOST:PORT
+	plains        []string // of a cluster's nodes
 	adminURLs     []string // of freshet's relays
 	statePath     string   // format of the path that subscribes to a topic from its state
 	pids          []int
