@@ -20,8 +20,8 @@ func TestScriptIsSmall(t *testing.T) {
 	}
 }
 
-// runNode runs Node in the script's directory.
-func runNode(t *testing.T, arguments ...string) {
+// runNodeJS runs Node in the script's directory.
+func runNodeJS(t *testing.T, arguments ...string) {
 	t.Helper()
 	if _, err := exec.LookPath("node"); err != nil {
 		t.Skip("no Node on this machine")
@@ -45,11 +45,11 @@ func TestScriptIsCurrent(t *testing.T) {
 	if _, err := os.Stat("../.ci/node_modules/esbuild"); err != nil {
 		t.Skip("esbuild is not here: make test installs it")
 	}
-	runNode(t, "build.mjs", "--check")
+	runNodeJS(t, "build.mjs", "--check")
 }
 
 func TestScriptModules(t *testing.T) {
-	runNode(t, "--test", "src/policy.test.js", "src/decoders.test.js")
+	runNodeJS(t, "--test", "src/policy.test.js", "src/decoders.test.js")
 }
 
 func TestScriptIsServed(t *testing.T) {
