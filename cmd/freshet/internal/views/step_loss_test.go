@@ -116,15 +116,17 @@ func TestRepairLeavesAListPartialThatLacksKeys(t *testing.T) {
 }
 
 func TestWithheldPatchStaysWithheldAtARestart(t *testing.T) {
-	play(t, merging, func(r *rig) {
+	play(t, strings.Replace(merging, "prefix:", "delay: 10s, prefix:", 1), func(r *rig) {
 		r.post("p/x", `k={"a":1}`, "gap")
-		r.pass(5200 * time.Millisecond) // the cursor was just recorded, and the next record is far
+		r.pass(time.Minute)
+		r.post("p/x", `l={"whole":true}`) // the first record after the restart is here, and the next is far
 		r.post("p/x", `k={"old":1}`)
 		r.stop()
 		r.start()
 		r.post("p/x", `k={"whole":true}`)
+		r.pass(10500 * time.Millisecond)
 		r.stop()
 		r.start()
-		r.want("w/p/x", `k={"a":1}`, "gap", `k={"whole":true}`)
+		r.want("w/p/x", `k={"a":1}`, "gap", `l={"whole":true}`, `k={"whole":true}`)
 	})
 }
