@@ -1,5 +1,5 @@
 // Produces and resumes answers. Both functions return a Response, as a route handler of Next.js does.
-import { convertToModelMessages, JsonToSseTransformStream, streamText, UI_MESSAGE_STREAM_HEADERS } from "ai";
+import { convertToModelMessages, JsonToSseTransformStream, streamText, toUIMessageStream, UI_MESSAGE_STREAM_HEADERS } from "ai";
 import { createResumableStreamContext } from "freshet/resumable-stream";
 import { model } from "./model.js";
 import { loadChat, saveChat } from "./store.js";
@@ -15,15 +15,14 @@ export async function answer(chat, messages) {
   const prompt = await convertToModelMessages(messages);
   const stream = await streams.createNewResumableStream(`${chat}/${id}`, () => {
     saveChat(chat, { messages, pending: id });
-    return streamText({ model, messages: prompt })
-      .toUIMessageStream({
-        originalMessages: messages,
-        generateMessageId: () => id,
-        onFinish({ messages }) {
-          if (loadChat(chat).pending === id) saveChat(chat, { messages }); // unless a newer question came
-        },
-      })
-      .pipeThrough(new JsonToSseTransformStream());
+    return toUIMessageStream({
+      stream: streamText({ model, messages: prompt }).stream,
+      originalMessages: messages,
+      generateMessageId: () => id,
+      onEnd({ messages }) {
+        if (loadChat(chat).pending === id) saveChat(chat, { messages }); // unless a newer question came
+      },
+    }).pipeThrough(new JsonToSseTransformStream());
   });
   return respond(chat, id, stream);
 }

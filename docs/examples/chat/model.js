@@ -1,8 +1,8 @@
 // A stand-in for a provider's model, which needs no account. It answers "count to N".
 import { setTimeout as pause } from "node:timers/promises";
-import { MockLanguageModelV3 } from "ai/test";
+import { MockLanguageModelV4 } from "ai/test";
 
-/** @typedef {import("@ai-sdk/provider").LanguageModelV3StreamPart} Part */
+/** @typedef {import("@ai-sdk/provider").LanguageModelV4StreamPart} Part */
 
 /**
  * @param {number} last
@@ -23,7 +23,7 @@ async function* countTo(last) {
   yield { type: "finish", finishReason: { unified: "stop", raw: "stop" }, usage };
 }
 
-export const model = new MockLanguageModelV3({
+export const model = new MockLanguageModelV4({
   async doStream({ prompt }) {
     const parts = countTo(Number(/\d{1,5}/.exec(JSON.stringify(prompt.at(-1)?.content))?.[0] ?? 200));
     /** @type {ReadableStream<Part>} */

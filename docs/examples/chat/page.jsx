@@ -10,7 +10,7 @@ function Chat({ id, saved }) {
     id,
     messages: saved.messages,
     resume: !!saved.pending, // a saved answer is in messages already
-    experimental_throttle: 50,
+    throttle: 50,
     transport: new DefaultChatTransport({
       api: `/api/chat/${id}`,
       prepareReconnectToStreamRequest: () => ({ api: `/api/chat/${id}/answers/${saved.pending}` }),
