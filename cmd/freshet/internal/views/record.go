@@ -16,7 +16,7 @@ const (
 
 // A record is what a successor needs to continue a source. It is an event of the source's cursor log:
 //
-//	event: backlog=1766730000000&ending=1&key-lost=1&strays=1
+//	event: backlog=1766730000000&damaged=1&ending=1&key-lost=1&strays=1
 //	key: VIEW
 //	data: POSITION
 //
@@ -35,6 +35,9 @@ func (rec record) body(view string) []byte {
 	if rec.ending != notEnded {
 		fields.Set("ending", strconv.Itoa(int(rec.ending)))
 	}
+	if rec.losses.damaged {
+		fields.Set("damaged", "1")
+	}
 	if rec.losses.keyLost {
 		fields.Set("key-lost", "1")
 	}
@@ -51,7 +54,7 @@ func parseRecord(body []byte) (rec record, ok bool) {
 		return rec, false
 	}
 	fields, _ := url.ParseQuery(string(ringbuf.HeaderOf(body).Type)) // it keeps the valid ones
-	rec = record{at: at, losses: losses{keyLost: fields.Has("key-lost"), strays: fields.Has("strays")}}
+	rec = record{at: at, losses: losses{keyLost: fields.Has("key-lost"), strays: fields.Has("strays"), damaged: fields.Has("damaged")}}
 	if n, err := strconv.ParseUint(fields.Get("ending"), 10, 8); err == nil {
 		rec.ending = min(ending(n), erased)
 	}

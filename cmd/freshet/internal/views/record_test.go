@@ -25,7 +25,7 @@ func TestRecordOfRelease030(t *testing.T) {
 		if got := (record{at: at}).body("a/* -> b/*"); string(got) != body {
 			r.t.Errorf("a record without losses is %q", got)
 		}
-		full := record{at, losses{time.Now(), true, true}, ended}.body("view")
+		full := record{at, losses{time.Now(), true, true, true}, ended}.body("view")
 		if key, _ := ringbuf.KeyOf(full); string(key) != "view" || string(ringbuf.DataOf(full)) != at.String() {
 			r.t.Errorf("a record with losses is %q", full)
 		}

@@ -35,6 +35,8 @@ type losses struct {
 	// strays says that the source has written to another key of the list than that of its name, or to
 	// another source's default output. It is never cleared, since those values stay.
 	strays bool
+	// damaged says that the source's log has lost events, as at a restore, and was not restated since.
+	damaged bool
 }
 
 // reach is what a view knows about its outputs at this relay.
@@ -132,6 +134,9 @@ func (s *step) writeLoss(key *string) *need {
 	if s.program != nil {
 		s.losses.backlogUntil, s.losses.keyLost = lostAt.Add(backlogTime), s.isList()
 	}
+	if ringbuf.HeaderOf(s.current.Body).Reason == ringbuf.GapUnknown {
+		s.losses.damaged = true
+	}
 	s.repair.interrupt()
 	return nil
 }
@@ -228,7 +233,7 @@ func (s *step) mayHaveMissed(output *ringbuf.Ring, key string) bool {
 	// The view has seen the keys that a source has lost to its own limits, unless it has skipped events.
 	source := s.log.Ring
 	sourceKey, _ := ringbuf.KeyOf(s.current.Body)
-	sawAll := source.LossCause() != ringbuf.LostElsewhere && s.wholeAfter == 0
+	sawAll := source.LossCause() != ringbuf.LostElsewhere && s.wholeAfter == 0 && !s.losses.damaged
 	lacksEvents := len(sourceKey) > 0 && source.Partial() && !sawAll
 	return lacksEvents || s.inBacklog() || output.Outdated(nil)
 }

@@ -56,6 +56,7 @@ func (s *step) noteRepair(h *ringbuf.Header) {
 	r, commit := &s.repair, s.current.Commit
 	if h.Op == ringbuf.OpControl && string(h.Type) == sse.TypeState {
 		r.restatesUntil = commit.Add(restateTime)
+		s.losses.damaged = false
 	}
 	replacesOutput := h.Mark == ringbuf.Replaces && s.copies() // the mark itself passes
 	switch {
