@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
+	"slices"
 
 	"freshet/origin/sse"
 )
@@ -24,6 +26,7 @@ type group struct {
 	topic    string
 	events   []sse.Event
 	restates Restatement
+	doubts   map[string]bool // the keys whose newest event is a doubtful value
 }
 
 func (b *batch) has(topic string) bool {
@@ -55,6 +58,7 @@ func (p *pull) add(topic string, e sse.Event) {
 		b.index[topic] = i
 	}
 	b.groups[i].events = append(b.groups[i].events, e)
+	delete(b.groups[i].doubts, e.Key)
 }
 
 // flush commits the batch and moves the cursor after it. After an error the caller must reconnect. The pull remembers
@@ -103,6 +107,10 @@ type written struct {
 }
 
 func (p *pull) write(ctx context.Context, g group) (w written) {
+	if store, ok := p.source.Store.(doubtingStore); ok && len(g.doubts) > 0 {
+		w.count, w.id, w.err = store.AppendDoubtful(ctx, g.topic, g.events, slices.Sorted(maps.Keys(g.doubts)))
+		return w
+	}
 	if g.restates != (Restatement{}) {
 		w.count, w.id, w.err = p.source.Store.Restate(ctx, g.topic, g.events, g.restates)
 		return w
@@ -114,7 +122,7 @@ func (p *pull) write(ctx context.Context, g group) (w written) {
 // settle acts on the Sink's answer. If the Sink has refused one event, settle writes the events after it.
 func (p *pull) settle(ctx context.Context, g group, w written) error {
 	for last := p.holeHere(gapRefused).lastEventID; ; {
-		p.committed(g.topic, g.events[:w.count], w.id)
+		p.committed(g.topic, g.events[:w.count], w.id, len(g.doubts) > 0)
 		if w.err == nil {
 			return nil
 		}
@@ -155,8 +163,9 @@ func (p *pull) settle(ctx context.Context, g group, w written) error {
 	}
 }
 
-// committed notes that the Sink has committed events. id is the one that the last of them has in the log.
-func (p *pull) committed(topic string, events []sse.Event, id string) {
+// committed notes that the Sink has committed events. id is the one that the last of them has in the log,
+// or with gapped, that of a gap after them.
+func (p *pull) committed(topic string, events []sse.Event, id string, gapped bool) {
 	if len(events) == 0 {
 		return
 	}
@@ -171,7 +180,7 @@ func (p *pull) committed(topic string, events []sse.Event, id string) {
 	if p.unread != nil && (len(p.unread) < maxNamed || p.unread[topic] != "") {
 		p.unread[topic] = id
 	}
-	if last := events[len(events)-1].ID; last != "" && id != last && !p.source.maps() {
+	if last := events[len(events)-1].ID; last != "" && id != last && !gapped && !p.source.maps() {
 		metrics.replaced.Inc()
 		if !p.replaced { // log it once for each connection
 			p.replaced = true

@@ -38,6 +38,7 @@ type bases struct {
 	gapped  bool // for topics without a table; see baseTable.gapped
 
 	tables  map[string]*baseTable
+	touched map[string]bool // the topics that publishWithheld must look at
 	bytes   int
 	largest int // bytes of the largest state that was read
 }
@@ -45,11 +46,13 @@ type bases struct {
 // A baseTable has the values of one topic.
 type baseTable struct {
 	mergepatch.Bases
+	topic    string
+	withheld withheldValues
 
 	loaded bool // the state has no other keys
 	gapped bool // the pull has seen a gap, and the table has all that came after it
 
-	expiryCheck time.Time // when forgetExpired may read the state again
+	recheck time.Time // when recheckOutdated may read the state again
 }
 
 type base = mergepatch.Base
@@ -60,7 +63,7 @@ func (b *bases) table(topic string) *baseTable {
 		if b.tables == nil {
 			b.tables = map[string]*baseTable{}
 		}
-		t = &baseTable{gapped: b.gapped}
+		t = &baseTable{topic: topic, gapped: b.gapped}
 		b.tables[topic] = t
 		b.bytes += len(topic) + tableOverhead
 	}
@@ -72,6 +75,12 @@ func (b *bases) set(t *baseTable, key string, value base) {
 	before := t.Bytes()
 	t.Set(key, value)
 	b.bytes += t.Bytes() - before
+	if len(t.withheld.byKey) > 0 {
+		if !value.Outdated {
+			b.setWithheld(t, key, nil)
+		}
+		b.touch(t)
+	}
 }
 
 // removed is called for each removal that is published.
@@ -84,7 +93,7 @@ func (b *bases) removed(topic, key string) {
 // forget drops a topic's table.
 func (b *bases) forget(topic string) {
 	if t := b.tables[topic]; t != nil {
-		b.bytes -= len(topic) + tableOverhead + t.Bytes()
+		b.bytes -= len(topic) + tableOverhead + t.Bytes() + t.withheld.bytes
 		delete(b.tables, topic)
 	}
 }
@@ -134,11 +143,10 @@ func (p *pull) baseOf(ctx context.Context, topic, key string) (value base, found
 	b := &p.bases
 	t := b.table(topic)
 	value, found = t.Get(key)
-	if value.Outdated || !found && t.Judge(key) != mergepatch.Reliable {
-		if err := p.forgetExpired(ctx, topic, t); err != nil {
+	if value.Data == nil && t.Judge("") == mergepatch.Doubtful {
+		if err := p.recheckOutdated(ctx, t); err != nil {
 			return value, false, err
 		}
-		value, found = t.Get(key)
 	}
 	if found || t.loaded || t.gapped && p.source.mergesAll() {
 		return value, found, nil
@@ -205,7 +213,7 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 		e.Data = old.Data
 	case !isPatch:
 	case verdict == mergepatch.Outdated, verdict == mergepatch.Lost, verdict == mergepatch.Doubtful && !firstIsWhole:
-		b.set(t, e.Key, base{Data: old.Data, Outdated: true})
+		p.withhold(t, old, e)
 		o.Kind, o.Err = OutputIgnored, fmt.Errorf("a patch for the key %q of %s is withheld: %w", e.Key, topic, errWithheld)
 		return nil
 	case old.Data != nil || !firstIsWhole:
@@ -231,6 +239,15 @@ func (p *pull) applyItem(ctx context.Context, o *Output) error {
 		p.bases.gap(p.address(e))
 	} else if e.Type == sse.TypeEnd {
 		p.bases.forget(p.address(e))
+	}
+	isBare, err := p.isBareChange(ctx, e)
+	if err != nil {
+		return err
+	}
+	if isBare { // its base stays, as the key's last whole value
+		err := p.deliver(ctx, e)
+		p.batch.doubt(p.address(e), e.Key)
+		return err
 	}
 	if err := p.resolve(ctx, o); err != nil {
 		return err

@@ -65,6 +65,9 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 	if err := p.apply(ctx, outputs); err != nil {
 		return err
 	}
+	if err := p.publishWithheld(ctx); err != nil {
+		return err
+	}
 	if p.bases.trim(); fits {
 		p.interpreter.Commit()
 	}
@@ -95,6 +98,7 @@ func (p *pull) apply(ctx context.Context, outputs []Output) error {
 	case unusable != nil:
 		p.health.unmapped(unusable)
 	}
+	p.restating = snapshots > 0
 	if snapshots > 0 && p.source.hasWholeValues(outputs) {
 		return p.applyKeyedSnapshot(ctx, outputs)
 	} else if snapshots > 0 {

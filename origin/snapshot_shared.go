@@ -118,7 +118,7 @@ func (p *pull) applySharedPart(ctx context.Context, outputs []Output) (rest []Ou
 		o := &outputs[i]
 		topic := p.address(&o.Event)
 		switch {
-		case o.Kind == OutputSnapshot && topic != "" && p.shares(ctx, topic):
+		case o.Kind == OutputSnapshot && topic != "" && p.noteSharing(ctx, topic):
 			byKey[topic] = true
 		case o.Kind == OutputItem && byKey[topic] && o.Event.Key == "" && string(o.Event.Data) != noItems:
 			delete(byKey, topic)

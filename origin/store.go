@@ -32,7 +32,7 @@ type Store interface {
 type State struct {
 	Events   []sse.Event         // what a subscriber gets with from=state, in order
 	Partial  bool                // keys were lost
-	Outdated int                 // how many of Events precede the origin's newest gap
+	Outdated int                 // how many of Events precede a gap of the origin that concerns them; they come first
 	MaxKeys  int                 // how many keys the topic keeps
 	Log      iter.Seq[sse.Event] // all retained events, in order
 }

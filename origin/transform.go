@@ -73,7 +73,9 @@ type transformState struct {
 	session     session
 	fetches     fetches
 	bases       bases
-	anonymous   bool // this connection's keyed events get no ids, so that none is dropped as a repeat
+	shared      map[string]bool // by topic, whether another feed wrote to it at the last snapshot
+	restating   bool            // the current message has a snapshot
+	anonymous   bool            // this connection's keyed events get no ids, so that none is dropped as a repeat
 }
 
 // setUpTransform prepares a new pull.

@@ -26,6 +26,22 @@ func (r *Ring) Outdated(f *KeyFilter) bool {
 	return found
 }
 
+// OriginGaps returns the sequence of the origin's newest gap for all keys, and the keys whose value
+// precedes a gap for that key alone.
+func (r *Ring) OriginGaps() (seq uint64, keys map[string]bool) {
+	s := r.state.Load()
+	if s == nil {
+		return 0, nil
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	keys = make(map[string]bool, len(s.keyGaps))
+	for k := range s.keyGaps {
+		keys[k.key] = true
+	}
+	return s.gap.Load(), keys
+}
+
 // addGap marks the values that a gap of the origin concerns.
 func (s *state) addGap(key *string, seq uint64) {
 	if key == nil {

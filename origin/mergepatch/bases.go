@@ -12,6 +12,7 @@ const baseOverhead = 128
 type Base struct {
 	Data     []byte // nil = the key was removed, or if Outdated, its value is unknown
 	Outdated bool   // it is older than a gap, so patches may be missing
+	KeyOnly  bool   // it is Outdated, but that casts no doubt on unknown keys
 	Object   bool   // Data is known to satisfy IsObject
 }
 
@@ -62,7 +63,7 @@ func (b *Bases) Set(key string, base Base) {
 
 func (b *Bases) count(key string, base Base, sign int) {
 	b.bytes += sign * (len(key) + baseOverhead + cap(base.Data))
-	if base.Outdated && base.Data != nil {
+	if base.Outdated && !base.KeyOnly && base.Data != nil {
 		b.outdated += sign
 	}
 }

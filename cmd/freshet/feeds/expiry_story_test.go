@@ -1,6 +1,7 @@
 package feeds
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -57,19 +58,33 @@ func TestRefreshedKeysDoNotHideAFrozenProvider(t *testing.T) {
 	})
 }
 
-func TestWithheldKeysReturnWhenTheyHaveExpired(t *testing.T) {
+func TestWithheldPatchesKeepTheirKeyMarked(t *testing.T) {
 	play(t, verbatim("topic: t"), func(s *stage) {
 		s.ExpireKeys(30 * time.Second)
 		s.origin.WantRequest("").Open().Data(list(patch("a", `{"name":"a"}`))).Cut()
 		p := s.origin.WantRequest("").Open()
-		patches := list(patch("a", `{"a":1}`), patch("b", `{"b":1}`))
-		for range 2 {
-			time.Sleep(10 * time.Second)
-			p.Data(patches)
-			s.WantState("t", "partial", `{"name":"a"}`)
+		for n := range 5 {
+			change := fmt.Sprintf(`{"n":%d}`, n)
+			p.Data(list(patch("a", change), patch("b", change)))
+			p.Data(list(patch("a", `{"n":"too soon"}`)))
+			time.Sleep(20 * time.Second)
+			s.WantState("t", "partial", fmt.Sprintf(`{"name":"a","n":%d}`, n), change)
 		}
-		time.Sleep(11 * time.Second)
-		p.Data(patches)
-		s.WantState("t", `{"a":1}`, `{"b":1}`)
+		p.Data(list(whole("a", `{"n":5}`), patch("a", `{"m":6}`)))
+		time.Sleep(20 * time.Second)
+		s.WantState("t", `{"n":5,"m":6}`) // b has fallen silent
+	})
+}
+
+func TestExpiredKeyReturnsMarkedAfterAGap(t *testing.T) {
+	play(t, verbatim("topic: t"), func(s *stage) {
+		s.ExpireKeys(10 * time.Second)
+		s.origin.WantRequest("").Open().Data(list(patch("a", `{"name":"a"}`))).Cut()
+		p := s.origin.WantRequest("").Open().Data(list(whole("b", `{}`), patch("b", `{"n":1}`), patch("c", `{}`)))
+		time.Sleep(20 * time.Second)
+		p.Data(list(patch("new", `{"n":1}`)))
+		s.WantState("t", `{"n":1}`)
+		p.Data(list(patch("a", `{"n":2}`)))
+		s.WantState("t", "partial", `{"n":1}`, `{"name":"a","n":2}`)
 	})
 }

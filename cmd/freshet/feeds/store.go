@@ -109,17 +109,23 @@ func stateOf(ring *ringbuf.Ring) origin.State {
 		return e.Clone()
 	}
 	state := origin.State{MaxKeys: ring.Limits().Keys}
-	gap := ring.CheckpointAfter(ring.Latest(), ring.Latest()).Horizon.Gap
+	gap, gappedKeys := ring.OriginGaps()
+	var current []sse.Event
 	var at ringbuf.StateCursor
 	for more := true; more; {
 		var page []ringbuf.Event
 		page, more = ring.State(&at, ring.Latest(), 1<<20)
 		for _, stored := range page {
-			if state.Events = append(state.Events, decode(stored)); stored.At.Seq < gap {
-				state.Outdated++
+			e := decode(stored)
+			if stored.At.Seq < gap || gappedKeys[e.Key] {
+				state.Events = append(state.Events, e)
+			} else {
+				current = append(current, e)
 			}
 		}
 	}
+	state.Outdated = len(state.Events)
+	state.Events = append(state.Events, current...)
 	state.Partial = ring.Partial()
 	state.Log = func(yield func(sse.Event) bool) {
 		for c := ring.Oldest(); ; {
@@ -135,6 +141,17 @@ func stateOf(ring *ringbuf.Ring) origin.State {
 func question(name string, argument any) string {
 	text, _ := json.Marshal(argument) // only strings and numbers
 	return name + "/" + string(text)
+}
+
+// AppendDoubtful is an optional method of origin.Store. One commit has the values and their gaps.
+func (s store) AppendDoubtful(ctx context.Context, topic string, events []sse.Event, keys []string) (int, string, error) {
+	return s.relay.Intake(func(ctx context.Context, topic string, entries []ringbuf.Entry, _ bool) (string, error) {
+		for _, key := range keys {
+			gap := ringbuf.Gap{Topic: topic, Reason: ringbuf.GapOrigin, Key: &key}
+			entries = append(entries, ringbuf.Entry{Body: gap.Body(), Commit: time.Now()})
+		}
+		return s.commit(ctx, topic, entries, false)
+	}).Append(ctx, topic, events)
 }
 
 // Restate implements origin.Store.

@@ -50,9 +50,24 @@ func TestPatchesAreWithheldAfterAGap(t *testing.T) {
 		l.Want(anyGap, `* {"n":2}`, `* {"n":2,"m":3}`)
 		s.WantState("t", "partial", `{"x":1.0,"b":2}`, `{"n":2,"m":3}`)
 		p.Data(list(`{"key":"a","remove":true}`, patch("lost", `{"x":3}`), patch("new", `{"x":4}`)))
-		l.Want(`* remove {"x":1.0,"b":2}`, `* {"x":4}`)
-		s.WantState("t", `{"n":2,"m":3}`, `{"x":4}`)
+		l.Want(`* remove {"x":1.0,"b":2}`, `* {"x":4}`, `* {"x":3}`, anyGap)
+		s.WantState("t", "partial", `{"n":2,"m":3}`, `{"x":4}`, `{"x":3}`)
 		s.WantCounted(map[string]float64{"dropped_events_total": 3})
+		p.Data(list(patch("lost", `{"x":5}`), patch("newer", `{"x":6}`), whole("lost", `{"y":7}`)))
+		l.Want(`* {"x":6}`, `* {"y":7}`)
+		s.WantState("t", `{"n":2,"m":3}`, `{"x":4}`, `{"x":6}`, `{"y":7}`)
+	})
+}
+
+func TestSuccessorKnowsWhichValueIsDoubtful(t *testing.T) {
+	play(t, verbatim("topic: t"), func(s *stage) {
+		p := s.origin.WantRequest("").Open().Data(list(whole("a", `{"x":1}`), `{"gap":true}`, patch("lost", `{"x":1}`)))
+		p.Data(list(patch("lost", `{"y":1}`), whole("a", `{"x":2}`), `{"cursor":"1"}`))
+		s.WantState("t", "partial", `{"x":2}`, `{"x":1,"y":1}`)
+		time.Sleep(time.Second)
+		s.TakeOver(s.node)
+		s.origin.WantRequest("1").Open().Data(list(patch("lost", `{"x":3}`), patch("a", `{"y":3}`)))
+		s.WantState("t", "partial", `{"x":1,"y":1}`, `{"x":2,"y":3}`)
 	})
 }
 

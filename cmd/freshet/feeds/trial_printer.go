@@ -2,6 +2,7 @@ package feeds
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -59,6 +60,23 @@ func (p *printer) Restate(_ context.Context, topic string, events []sse.Event, r
 		p.trial.Event(p.redacted(e))
 	}
 	return len(events), "", nil
+}
+
+func (p *printer) AppendDoubtful(ctx context.Context, topic string, events []sse.Event, keys []string) (int, string, error) {
+	committed, id, err := p.Append(ctx, topic, events)
+	for _, key := range keys {
+		p.note("gap", fmt.Sprintf("%s, for the key %q", topic, key))
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	state := p.topics[topic]
+	for _, key := range keys {
+		if e, held := state.fresh[key]; held {
+			state.outdated[key] = e
+			delete(state.fresh, key)
+		}
+	}
+	return committed, id, err
 }
 
 func (p *printer) State(_ context.Context, topic, _ string) (origin.State, error) {

@@ -1,0 +1,83 @@
+package origin
+
+import (
+	"context"
+	"encoding/json"
+
+	"freshet/origin/sse"
+)
+
+// A doubtful value may lack fields, or have old ones. It is committed together with a gap for its key
+// alone, so the state is partial until the key's next event.
+
+// A doubtingStore is a Store that can commit doubtful values.
+type doubtingStore interface {
+	// AppendDoubtful is like Sink.Append, and follows the events with a gap for each of the keys.
+	AppendDoubtful(ctx context.Context, topic string, events []sse.Event, keys []string) (committed int, id string, err error)
+}
+
+func (s *Source) canDoubt() bool {
+	_, can := s.Store.(doubtingStore)
+	return can
+}
+
+// doubt marks a key's newest value in the batch.
+func (b *batch) doubt(topic, key string) {
+	i, ok := b.index[topic]
+	if !ok {
+		return
+	}
+	g := &b.groups[i]
+	if g.doubts == nil {
+		g.doubts = map[string]bool{}
+	}
+	g.doubts[key] = true
+}
+
+// isBareChange reports whether an item would take the place of a snapshot's value that it only changes.
+// Without Updates, subscribers apply such items themselves. But the state of a shared topic keeps only
+// each key's newest event, so later subscribers lack the rest.
+func (p *pull) isBareChange(ctx context.Context, e *sse.Event) (bool, error) {
+	s := p.source
+	if s.Snapshot == "" || s.Updates != "" || s.Transform != nil || e.Key == "" || e.Remove {
+		return false, nil
+	}
+	topic := p.address(e)
+	if topic == "" || !s.canDoubt() {
+		return false, nil
+	}
+	shared, known := p.shared[topic]
+	if !known {
+		shared = p.noteSharing(ctx, topic)
+	}
+	if !shared || p.restating {
+		return false, nil
+	}
+	whole, _, err := p.baseOf(ctx, topic, e.Key)
+	return whole.Outdated || lacksMember(whole.Data, e.Data), err
+}
+
+// noteSharing reports whether another feed writes to a topic, and remembers that for isBareChange.
+func (p *pull) noteSharing(ctx context.Context, topic string) bool {
+	if p.shared == nil || len(p.shared) == maxNamed {
+		p.shared = map[string]bool{}
+	}
+	shared := p.shares(ctx, topic)
+	p.shared[topic] = shared
+	p.bases.active = p.bases.active || shared
+	return shared
+}
+
+// lacksMember reports whether a JSON object has a member, at any depth of objects, that another value lacks.
+func lacksMember(whole, other []byte) bool {
+	var wanted, given map[string]json.RawMessage
+	if json.Unmarshal(whole, &wanted) != nil || json.Unmarshal(other, &given) != nil || given == nil {
+		return false
+	}
+	for name, value := range wanted {
+		if given[name] == nil || lacksMember(value, given[name]) {
+			return true
+		}
+	}
+	return false
+}
