@@ -127,8 +127,8 @@ func (s *session) worked() {
 		return
 	}
 	cured := s.refused && s.connection.fresh && !s.failed
-	if cured {
-		s.login.forgive(s.standing)
+	if cured && s.standing == standingFailing {
+		s.login.forgive()
 	}
 	s.standing, s.refused, s.delivered = standingWorking, false, true
 }

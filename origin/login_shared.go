@@ -148,14 +148,14 @@ func (l *Login) refuse(g *grant, by standing) (replaced bool) {
 	return l.shared.current != g
 }
 
-// forgive lifts the limit of a standing, after a new login has cured a pull that had it.
-func (l *Login) forgive(by standing) {
+// forgive eases the limit for failing pulls, after a new login has cured one. That for unproven pulls
+// stays: if the provider limits the streams of a token, a new login cures any topic that a viewer chooses.
+func (l *Login) forgive() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.shared.nextDiscard[by] = time.Time{}
-	if by == standingFailing {
-		l.shared.failingPause = 0
-	}
+	s := &l.shared
+	s.nextDiscard[standingFailing] = s.nextDiscard[standingFailing].Add(minLoginPause - max(s.failingPause, minLoginPause))
+	s.failingPause = 0
 }
 
 func (s *sharedLogin) discardIfDue(now time.Time) {

@@ -189,6 +189,28 @@ func TestNewTopicIsRetriedWithANewLogin(t *testing.T) {
 		for n := range 3 {
 			s.Listen(fmt.Sprint(n), "").wantUp(s.t, 0)
 			i.revoke()
+			time.Sleep(time.Minute)
+		}
+		i.wantLogins(t, 3, 3)
+	})
+}
+
+// A token is good for two requests, so a new login cures each refusal.
+func TestViewersCannotSpendLoginsThatHelp(t *testing.T) {
+	i := new(issuer)
+	uses := map[string]int{}
+	i.serve = func(w http.ResponseWriter, r *http.Request, valid bool) {
+		token := r.Header.Get("X-Token")
+		i.change(func() {
+			uses[token]++
+			valid = valid && uses[token] <= 2
+		})
+		refusing(403)(w, r, valid)
+	}
+	playLogin(t, i, "", `template: "http://o/{topic}", poll: 1h`, func(s *stage) {
+		for n := range 50 {
+			s.Ask(fmt.Sprint(n), "")
+			time.Sleep(2 * time.Second)
 		}
 		i.wantLogins(t, 3, 3)
 	})
