@@ -60,6 +60,7 @@ type input struct {
 // An output is something that a tab does.
 type output struct {
 	Kind, Tab, Text, Status, URL, Method string
+	Credentials                          string // the option of fetch
 	Number                               int
 	Headers                              map[string]string
 	Protocols                            []string
@@ -239,6 +240,9 @@ func (b *browser) fetch(ctx context.Context, out output, _ *connection) error {
 		return err
 	}
 	request.Header = b.headers()
+	if out.Credentials != "include" { // the relay has another origin
+		request.Header.Del("Cookie")
+	}
 	for name, value := range out.Headers {
 		request.Header.Set(name, value)
 	}

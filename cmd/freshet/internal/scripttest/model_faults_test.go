@@ -207,6 +207,7 @@ func (m *model) restart() {
 	m.proxy.ForwardTo(&rig.Relay{Address: "site:1"})
 	m.relay.Stop()
 	m.browser.run(pick[time.Duration](m, 10, 4000) * time.Millisecond)
+	maps.Copy(m.truth.reborn, m.truth.ended)
 	m.startRelay()
 	m.issuer.forgetRevocations()
 	m.proxy.ForwardTo(m.relay)

@@ -87,9 +87,12 @@ type app struct {
 
 // truth is what the relay has.
 type truth struct {
-	values  map[string]map[string]string // by topic and key
-	down    map[string]bool
-	ended   map[string]bool
+	values map[string]map[string]string // by topic and key
+	down   map[string]bool
+	ended  map[string]bool
+	// A topic that had ended before a restart has two truths. The relay tells a tab that has seen the
+	// end that it is over, and gives any other the new log.
+	reborn  map[string]bool
 	version int // of the newest value
 }
 
@@ -106,6 +109,7 @@ type tab struct {
 
 func newModel(t *testing.T, process *tabProcess, seed int) *model {
 	m := &model{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), began: time.Now()}
+	m.truth.reborn = map[string]bool{}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("play it again with -model.from %d -model.seeds 1\n%s", seed, strings.Join(m.trace, "\n"))
@@ -259,7 +263,7 @@ func (m *model) check(tab *tab) {
 	}
 	for i, topic := range m.app.topics {
 		shown := tab.screens[i]
-		if shown.isMarked() {
+		if shown.isMarked() || m.truth.reborn[topic] {
 			continue
 		}
 		if m.truth.down[topic] && !m.truth.ended[topic] {

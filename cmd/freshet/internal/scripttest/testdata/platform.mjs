@@ -120,7 +120,7 @@ export class Platform {
     if (this.#connections.delete(number)) this.browser.outputs.push({ kind: "abort", number });
   }
 
-  #fetch(url, { method = "GET", headers, signal } = {}) {
+  #fetch(url, { method = "GET", headers, signal, credentials } = {}) {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason);
       let body;
@@ -130,7 +130,7 @@ export class Platform {
         reject(error);
         body.error(error);
       };
-      const request = { kind: "fetch", url: `${url}`, method, headers: Object.fromEntries(new Headers(headers)) };
+      const request = { kind: "fetch", url: `${url}`, method, credentials, headers: Object.fromEntries(new Headers(headers)) };
       const number = this.#connect(request, ({ kind, status, headers, bytes }) => {
         if (kind === "response") resolve(new Response(status === 204 ? null : stream, { status, headers }));
         if (kind === "data") body.enqueue(new Uint8Array(Buffer.from(bytes, "base64")));
