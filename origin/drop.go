@@ -59,7 +59,7 @@ func (p *pull) drop(reason dropReason, why error) {
 	p.count(reason, why)
 	switch reason {
 	case droppedSkipped, droppedFailure: // the operator has asked for it; health logs it
-	case droppedUnmapped, droppedReserved: // heartbeats and notices, as a rule
+	case droppedUnmapped, droppedReserved, droppedUnwanted: // heartbeats, notices and late messages, as a rule
 		p.explain(slog.LevelInfo, "item dropped; further ones are only counted", reason, why, time.Hour)
 	default:
 		p.explain(slog.LevelWarn, "item dropped", reason, why, explainEvery)

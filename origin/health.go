@@ -48,6 +48,7 @@ type health struct {
 	starved       error     // set after the event timeout, until the next event
 	unmappedSince time.Time // of the first unmappable message since the last event
 	unmappable    error     // set after the unmapped timeout
+	unsubscribed  bool      // the feed has no keys, so no event is expected
 
 	attempts attempts
 }
@@ -116,6 +117,23 @@ func (h *health) committed(now time.Time) {
 	h.works(now)
 }
 
+// expectEvents says whether a feed with a KeyPlan has keys. Without any, the timeouts for events do
+// not run, and a poll is up although it makes no request.
+func (h *health) expectEvents(now time.Time, expected bool) {
+	if expected == h.unsubscribed {
+		h.unsubscribed = !expected
+		lackedEvents := h.starved != nil || h.unmappable != nil || h.link.suspicion != nil
+		h.lastEvent, h.unmappedSince = now, time.Time{}
+		h.starved, h.unmappable, h.link.suspicion = nil, nil, nil
+		if lackedEvents && !h.link.opened.IsZero() {
+			h.works(now)
+		}
+	}
+	if h.unsubscribed && h.poll > 0 {
+		h.works(now)
+	}
+}
+
 // works is called when the connection shows that it works. That is not enough if the ones before it
 // did so too, and then ended.
 func (h *health) works(now time.Time) {
@@ -146,6 +164,9 @@ func (h *health) suspect(now time.Time, err error) (first bool) {
 // noItem takes a stream's message of which nothing could be mapped. It returns an error when the
 // unmapped timeout has just passed.
 func (h *health) noItem(now time.Time, why error) error {
+	if h.unsubscribed {
+		return nil
+	}
 	h.unmappedSince = cmp.Or(h.unmappedSince, now)
 	if h.unmappable != nil || now.Sub(h.unmappedSince) < h.unmapped {
 		return nil
@@ -158,7 +179,7 @@ func (h *health) noItem(now time.Time, why error) error {
 // timeouts returns when the feed is down for want of events, and when its connection is replaced
 // because of that or of a suspicion. Zero = never.
 func (h *health) timeouts() (starves, freezes, condemned time.Time) {
-	if h.event > 0 && !h.link.busy {
+	if h.event > 0 && !h.link.busy && !h.unsubscribed {
 		if h.starved == nil {
 			starves = h.lastEvent.Add(h.event)
 		}

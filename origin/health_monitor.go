@@ -109,6 +109,10 @@ func (m *monitor) committed() {
 	})
 }
 
+func (m *monitor) expectEvents(expected bool) {
+	m.update(func(h *health, now time.Time) { h.expectEvents(now, expected) })
+}
+
 // progressed is called before ended.
 func (m *monitor) progressed(how progress) {
 	m.update(func(h *health, _ time.Time) { h.link.progress = how })

@@ -61,6 +61,7 @@ const (
 	droppedDuplicate dropReason = "duplicate" // a later item of the same poll has its key
 	droppedTransform dropReason = "transform" // the transform raised an error
 	droppedWithheld  dropReason = "withheld"  // a patch whose base is in doubt
+	droppedUnwanted  dropReason = "unwanted"  // its key is not subscribed
 )
 
 type unaskedReason string
@@ -97,7 +98,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		gapOrigin, gapNoID, gapRestart, gapLarge, gapRefused)
 	m.dropped = labelled(&all, "dropped_events_total", "Events of feeds that were skipped, by reason.", "reason",
 		droppedReserved, droppedAddress, droppedLarge, droppedRefused, droppedEnded,
-		droppedUnmapped, droppedSkipped, droppedFailure, droppedDuplicate, droppedTransform, droppedWithheld)
+		droppedUnmapped, droppedSkipped, droppedFailure, droppedDuplicate, droppedTransform, droppedWithheld, droppedUnwanted)
 	m.unasked = labelled(&all, "unasked_total", "Topics of templates that the origin was not asked for, by reason.", "reason",
 		unaskedMiss, unaskedBusy, unaskedRate)
 	if r != nil {

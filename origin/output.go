@@ -51,7 +51,7 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 		observe(*m)
 	}
 	p.interpreted = false
-	p.outputs = p.interpret(ctx, p.outputs[:0], m)
+	p.outputs = p.withoutUnsubscribed(p.interpret(ctx, p.outputs[:0], m))
 	if p.fetches.failure != nil {
 		return p.applyFailedFetch(ctx, p.outputs)
 	}

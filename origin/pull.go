@@ -32,6 +32,7 @@ type pull struct {
 	transformState
 	losses losses
 	polls  polls
+	keys   plannedKeys
 }
 
 func (s *Source) newPull(topic string, urls []string, lastEventID string) *pull {
@@ -54,7 +55,7 @@ func (s *Source) newPull(topic string, urls []string, lastEventID string) *pull 
 	if s.Template != "" {
 		p.level, p.log = slog.LevelDebug, p.log.With("topic", topic)
 	}
-	if s.Snapshot != "" || s.can.Poll > 0 {
+	if s.Snapshot != "" || s.can.Poll > 0 || s.KeyPlan != nil {
 		p.unread = map[string]string{}
 	}
 	p.owed = Removals{}
@@ -148,6 +149,10 @@ func reason(err error) error {
 // stream makes one connection and delivers its events until it ends. It returns why the connection ended, and never
 // nil.
 func (p *pull) stream(ctx context.Context) error {
+	defer p.endKeys()
+	if err := p.beginKeys(ctx); err != nil {
+		return err
+	}
 	metrics := p.source.Metrics
 	resume := p.cursor
 	if !p.source.can.UniqueIDs && !sendable(resume) {

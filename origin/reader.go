@@ -37,7 +37,7 @@ func (p *pull) read(ctx, connection context.Context, r Reader) error {
 	for {
 		behind := knowsBacklog && log.Behind()
 		p.lag.wait()
-		messages, err := r.Next(connection)
+		messages, err := p.next(ctx, connection, r)
 		waited := p.lag.got()
 		if err != nil {
 			return cmp.Or(context.Cause(connection), err)

@@ -102,6 +102,10 @@ type Source struct {
 	// snapshot then removes only keys that this pull has published.
 	SharedKeys bool
 
+	// KeyPlan says which keys of Topic to subscribe to, over a WebSocket or in a poll's {keys}. It needs a
+	// Store. nil = the provider sends what it has.
+	KeyPlan KeyPlan
+
 	// Redirects lists other hosts to which redirects are followed, without Header: HOST, HOST:PORT or
 	// *.DOMAIN.
 	Redirects []string
@@ -315,6 +319,8 @@ func (s *Source) check() error {
 		return errors.New("Store is missing: polling and Snapshot need it")
 	case s.Store == nil && (s.Transform != nil || s.Updates != ""):
 		return errors.New("Store is missing: Transform and Updates need it")
+	case s.KeyPlan != nil && (s.Store == nil || s.Topic == ""):
+		return errors.New("KeyPlan needs Store and Topic")
 	case s.Transform != nil && (s.Mapper != nil || s.Snapshot != ""):
 		return errors.New("Transform excludes Mapper and Snapshot")
 	case s.Updates != "" && s.Updates != UpdatesMerge && s.Updates != UpdatesReplace:

@@ -104,6 +104,7 @@ func (p *pull) prepare(ctx context.Context, r Request) (_ Request, err error) {
 		plain.After = p.cursor
 		return p.prepare(ctx, plain)
 	}
+	r.URL = p.withKeys(r.URL)
 	if s.ResumeParameter != "" && r.After != "" {
 		r.URL = withParameter(r.URL, s.ResumeParameter, r.After)
 	}

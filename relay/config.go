@@ -66,6 +66,11 @@ type Config struct {
 	Archive  topic.Archive  // has events from before the topics' logs; nil = there is none
 	// Others asks the other relays how many subscribers topics have there; nil = there are none.
 	Others audience.Others
+	// Peers asks them which keys their viewers want; nil = there are none.
+	Peers audience.Peers
+	// KeyScope says which keys count for a reader of by_key; nil = those of the topic alone, which
+	// linger for 30 s. It must not block.
+	KeyScope func(topic string) audience.Scope
 	// Ready returns why the relay should not get subscribers now; nil = it should. Each subscribe request calls it, so
 	// it must be fast. If Ready is nil, the relay is always ready.
 	Ready func() error

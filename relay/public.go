@@ -61,6 +61,10 @@ func (r *Relay) serve(e push.Engine, w http.ResponseWriter, req *http.Request) {
 	case http.MethodGet, http.MethodHead:
 		r.subscribe(e, w, req)
 	case http.MethodPost:
+		if isReport(req) {
+			r.takeReport(w, req)
+			return
+		}
 		r.publish(w, req)
 	case http.MethodDelete:
 		r.finish(w, req)

@@ -10,6 +10,7 @@ import (
 	"freshet/relay/access"
 	"freshet/relay/audience"
 	"freshet/relay/clients"
+	"freshet/relay/internal/interest"
 	"freshet/relay/internal/websocket"
 	"freshet/relay/push"
 	"freshet/relay/topic"
@@ -37,6 +38,8 @@ type Relay struct {
 
 	audience       *audience.Audience
 	audienceFanout push.Fanout // wakes its readers
+	wantedKeys     *audience.Keys
+	interest       interest.Registry // of wantedKeys
 
 	policy atomic.Pointer[policy] // replaced by Reload
 
@@ -53,6 +56,7 @@ type Relay struct {
 	stop       context.CancelFunc
 
 	background sync.WaitGroup // all goroutines except Run and the handlers
+	starting   sync.RWMutex   // is locked for stop; see runUntilStop
 }
 
 // New returns an error that names the invalid setting. It starts no goroutine and opens nothing. Handler can be used
@@ -96,6 +100,7 @@ func New(config Config) (*Relay, error) {
 		Left:         r.admission.left,
 		NeedsLogin:   r.access.NeedsLogin,
 		Uncompressed: r.isUncompressed,
+		Interest:     &r.interest,
 		Deflater:     deflater,
 		Log:          config.Log,
 		Metrics:      config.Metrics,
@@ -108,6 +113,7 @@ func New(config Config) (*Relay, error) {
 	r.engines = append(r.newEngines(), r.blocking)
 	r.admin = r.newAdminServer()
 	r.audience = r.newAudience()
+	r.wantedKeys = r.newWantedKeys()
 	r.metrics = newMetrics(r)
 	r.sockets = r.newSocketConfig()
 	if rules := config.Topics.Rules; rules != nil {

@@ -47,6 +47,7 @@ func (r *Relay) Reload(c Config) error {
 	r.connections.Resize(l.Connections, l.AddressShare)
 	r.admission.resize(&l, r.connections)
 	r.topics.SetAddressShare(l.AddressShare)
+	r.interest.SetShare(l.AddressShare)
 	for _, e := range r.engines {
 		e.SetAddressShare(l.AddressShare)
 	}

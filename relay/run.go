@@ -55,7 +55,9 @@ func (r *Relay) Run(ctx context.Context) error {
 	case err = <-failed:
 	}
 	r.drain()
+	r.starting.Lock()
 	r.stop()
+	r.starting.Unlock()
 	stopServing()
 	r.closeAdmin()
 	r.background.Wait()

@@ -71,12 +71,18 @@ func checkReserved(names []string, req *topic.Request, f *format) *Problem {
 func (r *Relay) watch(a *arrival, query url.Values) *refusal {
 	part := &a.wanted.Parts[0]
 	a.format.Gzip = false
+	byKey, problem := parseByKey(query)
+	if problem != nil {
+		return rejected(problem)
+	}
 	v, problem := r.mayPublish(a.request, query, access.Watch, "")
 	switch {
 	case problem != nil && r.config.Dev:
 		return rejected(problem)
 	case problem != nil:
 		return a.accessRefusal(part, &v)
+	case byKey != "" && v.Answer == access.Allowed && !v.Shows(byKey):
+		return rejected(newProblem(http.StatusForbidden, "by_key needs a token that may publish to %s", clip(byKey)))
 	case a.request.Method == http.MethodHead:
 		return &refusal{kind: refusalHead}
 	}
@@ -89,7 +95,10 @@ func (r *Relay) watch(a *arrival, query url.Values) *refusal {
 	}
 	defer r.admission.published()
 	s := &watcher{relay: r, holder: a.holder, verdict: v, quiet: part.From.Quiet, id: ringbuf.Position{Epoch: uint64(time.Now().UnixNano())}}
-	s.reader = r.audience.Read(func(work func(context.Context)) { r.background.Go(func() { work(r.untilStop) }) })
+	if err := s.open(byKey); err != nil {
+		r.admission.left(a.holder)
+		return deferred(newProblem(http.StatusServiceUnavailable, "%v", err))
+	}
 	var body push.Body = s
 	if u := a.upgrade; u != nil {
 		s.encoder, body = u.session.Encoder(), u.accept(a.w.Header(), s)
@@ -115,13 +124,31 @@ type watcher struct {
 	relay   *Relay
 	holder  *clients.Holder
 	encoder topic.Encoder
-	reader  *audience.Reader
+	reader  countReader
+	byKey   string         // the topic whose keys it reports; "" = it reports topics
 	verdict access.Verdict // with Config.Dev it is not Allowed, and the client sees all topics
 	quiet   bool           // the client gets no control events
 	id      ringbuf.Position
 	text    []byte // is sent next
 	noticed bool   // the client knows that its login ends soon
 	over    bool   // the stream ends after text
+}
+
+// A countReader is an audience.Reader of topics or of keys.
+type countReader interface {
+	Next(take func(name string, subscribers int) (more bool)) bool
+	Close()
+}
+
+func (s *watcher) open(byKey string) (err error) {
+	r := s.relay
+	s.byKey = byKey
+	if byKey != "" {
+		s.reader, err = r.readKeysOf(byKey)
+		return err
+	}
+	s.reader = r.audience.Read(func(work func(context.Context)) { r.background.Go(func() { work(r.untilStop) }) })
+	return nil
 }
 
 // Start implements push.Body, as the methods below do.
@@ -159,8 +186,11 @@ func (s *watcher) fill(now time.Time) {
 	}
 	const most = 32 << 10 // bytes at once
 	if !s.reader.Next(func(name string, subscribers int) bool {
-		if s.verdict.Answer != access.Allowed || s.verdict.Shows(name) {
-			s.append(name, subscribers)
+		switch {
+		case s.byKey != "":
+			s.append(audienceEvent{s.byKey, name, subscribers})
+		case s.verdict.Answer != access.Allowed || s.verdict.Shows(name):
+			s.append(audienceEvent{Topic: name, Subscribers: subscribers})
 		}
 		return len(s.text) < most
 	}) {
@@ -168,11 +198,11 @@ func (s *watcher) fill(now time.Time) {
 	}
 }
 
-// append appends an event about a topic.
-func (s *watcher) append(name string, subscribers int) {
+// append appends an event about a topic or a key.
+func (s *watcher) append(e audienceEvent) {
 	s.id.Seq++
-	data, _ := json.Marshal(audienceEvent{name, subscribers}) // a string and a number cannot fail
-	body, _ := sse.Event{Data: data}.AppendBody(nil)          // nor can data alone
+	data, _ := json.Marshal(e)                       // strings and a number cannot fail
+	body, _ := sse.Event{Data: data}.AppendBody(nil) // nor can data alone
 	s.encode(topic.Item{Kind: topic.ItemEvent, Topic: audienceTopic, Event: ringbuf.Event{Body: body}})
 }
 
@@ -184,6 +214,7 @@ func (s *watcher) encode(it topic.Item) {
 // audienceEvent is the data of an event of audienceTopic.
 type audienceEvent struct {
 	Topic       string `json:"topic"`
+	Key         string `json:"key,omitempty"`
 	Subscribers int    `json:"subscribers"`
 }
 

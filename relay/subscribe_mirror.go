@@ -74,12 +74,16 @@ func (a *arrival) sendRoute() {
 type mirrorControls struct {
 	revocations atomic.Pointer[[]byte] // as a frame
 	stale       atomic.Bool            // see SetRevocationsStale
+	invitations atomic.Uint64          // see inviteReports
 
 	mu      sync.Mutex // guards fanouts, and orders the updates of revocations
 	fanouts map[push.Engine]push.Fanout
 }
 
-var noRevocations = replication.Append(nil, replication.KindRevocations, nil)
+var (
+	noRevocations = replication.Append(nil, replication.KindRevocations, nil)
+	invitation    = replication.Append(nil, replication.KindInvitation, nil)
+)
 
 // notifyMirrors sends the revocations to the mirrors that have a token.
 func (r *Relay) notifyMirrors() {
@@ -157,6 +161,7 @@ type controlStream struct {
 	expiry     *time.Timer   // wakes it when grant ends
 	unverified *policy       // under which its token was not checked; after a reload it may be
 	sent       *[]byte
+	invited    uint64 // mirrorControls.invitations when it last looked
 	rest       []byte
 }
 
@@ -172,6 +177,12 @@ func (s *controlStream) Next(max int) (p []byte, end bool) {
 		}
 		if frame := s.relay.mirrors.revocations.Load(); frame != s.sent {
 			s.sent, s.rest = frame, *frame
+		}
+	}
+	if invitations := s.relay.mirrors.invitations.Load(); len(s.rest) == 0 && invitations != s.invited {
+		s.invited = invitations
+		if s.relay.wantedKeys.Counting() {
+			s.rest = invitation
 		}
 	}
 	n := min(max, len(s.rest))

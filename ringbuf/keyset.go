@@ -12,6 +12,7 @@ type KeySet struct {
 	text  string   // the sorted keys, then the sorted prefixes
 	ends  []uint16 // end offsets in text: the low 16 bits of each, then the high 16 bits if isWide
 	exact int      // how many are keys
+	named *KeySet  // see Named; nil = no prefix covers a key that was parsed
 }
 
 // NewKeySet returns the set of the exact keys and of all keys that have one of the prefixes. It
@@ -106,6 +107,18 @@ func (s *KeySet) end(i int) int {
 
 // Keys returns the exact keys that no prefix covers, sorted.
 func (s *KeySet) Keys() iter.Seq[string] { return s.items(0, s.exact) }
+
+// Named returns the set's keys without its prefixes: the set itself if it has none. For a result of
+// ParseKeys, that includes the listed keys which a prefix covers.
+func (s *KeySet) Named() *KeySet {
+	switch {
+	case !s.hasPrefixes():
+		return s
+	case s.named != nil:
+		return s.named
+	}
+	return packKeys(slices.Collect(s.Keys()), nil)
+}
 
 // Prefixes returns the prefixes that no shorter one covers, sorted.
 func (s *KeySet) Prefixes() iter.Seq[string] { return s.items(s.exact, s.Len()) }

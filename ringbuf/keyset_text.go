@@ -38,7 +38,11 @@ func ParseKeys(lists []string) (*KeySet, error) {
 			}
 		}
 	}
-	return NewKeySet(exact, prefixes), nil
+	set := NewKeySet(exact, prefixes)
+	if set.hasPrefixes() && set.exact < len(exact) {
+		set.named = NewKeySet(exact, nil)
+	}
+	return set, nil
 }
 
 var escapeCommas = strings.NewReplacer(`\\`, `\\`, `\,`, `\,`, `,`, `\,`)

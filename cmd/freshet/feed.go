@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -16,6 +17,7 @@ import (
 	"freshet/cmd/freshet/config"
 	"freshet/cmd/freshet/feeds"
 	"freshet/origin/sse"
+	"freshet/ringbuf"
 )
 
 var feedCommand = &cli.Command{
@@ -25,7 +27,8 @@ var feedCommand = &cli.Command{
 	Details: `Connects to the origin of a feed in FILE, and prints each event as a line of JSON with its
 topic, key, type and data. Standard error says why an item was dropped; with a transform, it also
 shows each message, its outputs and $memory. Credentials are redacted. FILE is a relay's
-configuration, or a single entry of its feeds.
+configuration, or a single entry of its feeds. A feed with demand subscribes to -keys, and shows
+the messages of subscribe and unsubscribe.
 
 With SAMPLE ("-" for standard input), it reads saved messages and makes no connection: an event
 stream, JSON values (one per response for a polled feed), or a WebSocket transcript in which the
@@ -37,6 +40,7 @@ stream it has the type "fetch".`,
 		flags.StringVar(&o.file, "config", "", "configuration `FILE` (or FRESHET_CONFIG)")
 		flags.StringVar(&o.name, "name", "", "the feed's `NAME`, topic, prefix or index, if there are several")
 		flags.StringVar(&o.topic, "topic", "", "the `TOPIC` to pull from a template")
+		flags.StringVar(&o.keys, "keys", "", "the wanted `KEYS` of a feed with demand, separated by commas")
 		flags.StringVar(&o.record, "record", "", "write the provider's messages to the new file `SAMPLE`")
 		flags.IntVar(&o.limit, "n", 0, "stop after `N` events")
 		return func(ctx context.Context, t *cli.Terminal, args []string) error {
@@ -58,8 +62,8 @@ stream it has the type "fetch".`,
 }
 
 type tryOptions struct {
-	file, sample, record, name, topic string
-	limit                             int
+	file, sample, record, name, topic, keys string
+	limit                                   int
 }
 
 func tryFeed(ctx context.Context, t *cli.Terminal, o tryOptions) error {
@@ -71,6 +75,14 @@ func tryFeed(ctx context.Context, t *cli.Terminal, o tryOptions) error {
 	if trial.Feed, err = chooseFeed(all, o.name); err != nil {
 		return err
 	}
+	keys, err := ringbuf.ParseKeys([]string{o.keys})
+	if err != nil {
+		return cli.Misuse("-keys: %v", err)
+	}
+	if keys.Named() != keys {
+		return cli.Misuse("-keys: a prefix wants nothing; name whole keys")
+	}
+	trial.Keys = slices.Collect(keys.Keys())
 	if o.sample == "-" {
 		trial.Sample = t.Stdin
 	} else if o.sample != "" {

@@ -56,6 +56,9 @@ func (s *script) Waiting() bool {
 	return slices.ContainsFunc(s.steps[s.step:], func(step Step) bool { return step.Wait != "" })
 }
 
+// HasSteps reports whether a step is still to end. The subscriptions of an origin.KeyPlan follow the last.
+func (s *script) HasSteps() bool { return s.step < len(s.steps) }
+
 // start runs the first steps. Without a transform it also runs all waits, and holds their messages, so
 // that a refused login publishes nothing.
 func (c *connection) start(ctx context.Context) error {
@@ -115,11 +118,14 @@ func (c *connection) runSteps() error {
 var errDue = errors.New("the step's time is over")
 
 // advance runs the steps that are due, and returns the messages up to the next awaited one. It returns
-// none when a pause or the last wait has ended.
+// none when a pause, the last wait or the last step has ended.
 func (c *connection) advance(ctx context.Context) (messages []sse.Event, err error) {
-	waited := c.Waiting()
-	if err := c.runSteps(); err != nil || waited && !c.Waiting() {
+	waited, hadSteps := c.Waiting(), c.HasSteps()
+	if err := c.runSteps(); err != nil {
 		return nil, err
+	}
+	if waited && !c.Waiting() || hadSteps && !c.HasSteps() {
+		return nil, nil
 	}
 	if c.step < len(c.steps) {
 		var cancel func()

@@ -1,4 +1,5 @@
-// Package audience counts the subscribers of each topic, over all relays of a cluster.
+// Package audience counts the subscribers of each topic, and of the keys of some topics, over all relays
+// of a cluster.
 //
 //	this relay's topics ─▶ Answer ─┐
 //	                               ├▶ totals ─▶ readers
@@ -10,4 +11,15 @@
 //
 // Readers have no queues. Each has a place in the list of changes. If a topic changes again, its entry moves to the end
 // of the list. So a slow reader gets the latest number of each topic, and needs no memory for those between.
+//
+// [Keys] does the same for the keys of a [Scope], while that has a [KeyReader]: a publisher, or a feed.
+//
+//	streams, pages ─┐                                     ┌▶ totals ─▶ readers
+//	                ├▶ interest.Table ─▶ Keys.Answer ─────┤
+//	mirrors ────────┘                                     └▶ a mirror's report to its upstream
+//
+// A relay with a new key notifies those that have asked, and they ask again at once. All of it is soft
+// state: a scope that is not asked for expires, and so do the keys of a relay or mirror that falls silent.
+// Whoever has lost its place gets all keys again. Each scope has one goroutine at every relay, and one more
+// at a relay with readers.
 package audience

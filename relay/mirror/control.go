@@ -104,8 +104,11 @@ func (m *Mirror) readControl(t *token, i int) (linked bool, err error) {
 			m.setLink(link{upstream: i, tokenRefused: true})
 			m.relay.SetRevocationsStale(true)
 			m.hangUpPrivate()
+			m.inviteReport() // for public topics; this stream is not read any further
 			sleep(t.inUse, tokenRetry)
 			return true, nil
+		case kind == replication.KindInvitation:
+			m.inviteReport()
 		case kind == replication.KindRevocations:
 			if m.relay.Learn(payload); !linked {
 				linked = true

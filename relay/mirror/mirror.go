@@ -3,14 +3,15 @@
 //	upstream ── control stream ──▶ control     which upstream is up; revocations
 //	         ── a stream a topic ─▶ pull ─▶ replica ─▶ ring ─▶ topic.Set ─▶ subscribers
 //	         ◀─ route queries ───── resume     for ids whose meaning only the cluster knows
+//	         ◀─ reports ─────────── report     the keys that viewers want, if the upstream counts them
 //
 // A [Mirror] is a relay's Logs and Upstream. A replica is a ring with the positions, ids, commit
 // times and limits of the original, so the relay serves it like any other log. It exists while its
 // topic has subscribers, and for Config.Linger after that. Then it is dropped, because it would
 // miss an erasure. During an outage it is kept.
 //
-// Run owns the goroutines: one for each control stream, one for each replica, and one for each id
-// that is being resolved. Locks are taken in the order Mirror.mu, replica.mu, and then
+// Run owns the goroutines: one for each control stream, one for each replica, one for the
+// reports, and one for each id that is being resolved. Locks are taken in the order Mirror.mu, replica.mu, and then
 // memory.ranking or those of the Set.
 package mirror
 
@@ -56,6 +57,9 @@ type Mirror struct {
 	pulls     *clients.Quota
 	metrics   metrics
 
+	invited      chan struct{} // see inviteReport
+	reportWarned time.Time     // owned by the goroutine of the reports
+
 	token atomic.Pointer[token]
 	control
 	memory
@@ -78,6 +82,7 @@ func New(c Config) *Mirror {
 	}
 	m.running, m.stop = context.WithCancel(context.Background())
 	m.tried = make(chan struct{})
+	m.invited = make(chan struct{}, 1)
 	m.shares = shares{clients.DefaultShare, map[string]*shortage{}, map[netip.Addr]map[*replica]bool{}}
 	m.queries = make(chan struct{}, maxQueries)
 	m.link.Store(&link{err: errors.New("no upstream has responded yet"), replaced: make(chan struct{})})
@@ -133,6 +138,7 @@ func (m *Mirror) tokenFor(topic string) string {
 // Run replicates until ctx ends, and returns nil.
 func (m *Mirror) Run(ctx context.Context) error {
 	m.background.Go(func() { m.runControl(m.running) })
+	m.background.Go(func() { m.relay.WantedKeys().ReportTo(m.running, m.invited, m.report) })
 	for i := range m.upstreams {
 		m.background.Go(func() { m.followRevocations(m.running, i) })
 	}

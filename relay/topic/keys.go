@@ -109,9 +109,12 @@ func (s *Stream) SetKeys(keys *ringbuf.KeySet) error {
 	// A message has no free constant: a connection can send many, and each replaces the last.
 	fs, cost := narrow(keys, s.limits, len(s.readers))
 	s.payer.meter.Charge(s.payer.client, freeCost/5+cost)
-	if err := s.charge.resize(s.payer.client, fs); err != nil {
+	renamed := s.naming
+	renamed.name(keys)
+	if err := s.charge.resize(s.payer.client, renamed.with(fs)); err != nil {
 		return err
 	}
+	s.naming = renamed
 	s.wakeFilter = fs.wakeFilter()
 	s.usage.addKeys(fs)
 	var adds bool
@@ -126,6 +129,7 @@ func (s *Stream) SetKeys(keys *ringbuf.KeySet) error {
 			s.payer.meter.Charge(s.payer.client, r.replaceFilter(filterOf(keys), adds))
 		}
 	}
+	s.claimKeys()
 	return nil
 }
 

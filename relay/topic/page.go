@@ -30,6 +30,8 @@ func (sub *Subscription) Page(limit int) (body []byte, partial bool, err error) 
 	sub.enter(&m, nil, nil)
 	defer sub.charge.release()
 	defer m.leave()
+	sub.naming.claim(sub.set.config.Interest, sub.payer.client, m.readers)
+	sub.naming.release() // the keys linger
 	sub.takeSnapshot().release()
 	for i := range m.readers {
 		if r := &m.readers[i]; r.sub != nil && sub.every > 0 { // the page is one interval

@@ -13,6 +13,7 @@ import (
 
 	"freshet/origin/sse"
 	"freshet/relay/clients"
+	"freshet/relay/internal/interest"
 	"freshet/ringbuf"
 )
 
@@ -39,6 +40,8 @@ type Config struct {
 	// Uncompressed reports whether a topic is sent without gzip and deltas, given that of a mirror's upstream;
 	// nil = none is. It must not block.
 	Uncompressed func(topic string, upstream bool) bool
+	// Interest counts the keys that streams and pages name; nil = nothing does.
+	Interest *interest.Registry
 	// Deflater compresses events for clients that accept gzip.
 	Deflater *ringbuf.Deflater
 

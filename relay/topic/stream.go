@@ -26,6 +26,7 @@ type Stream struct {
 	wakeFilter *fanout.Filter
 	limits     []Limit // see Request
 	charge     filterCharge
+	naming     naming
 
 	plain *Subscriber  // of a stream that sends the ring's bytes as they are; else nil
 	sum   *ringbuf.Sum // of the text of a plain gzip stream; else nil
@@ -78,6 +79,7 @@ func (s *Stream) UseBuffer(b *eventloop.Buffer) { s.buffer = b }
 
 // Next returns the next items, as many as fit. Only an item that exceeds max by itself is split.
 func (s *Stream) Next(max int) (p []byte, end bool) {
+	s.claimIfDue()
 	switch {
 	case len(s.rest) > 0:
 		p = s.nextRest(max)
@@ -284,6 +286,7 @@ func (s *Stream) Close(cause error) {
 	s.leave()
 	s.dropRest()
 	s.charge.release()
+	s.naming.release()
 	why := leftGone
 	switch {
 	case s.ending != notEnding:

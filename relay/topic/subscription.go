@@ -69,6 +69,7 @@ type Subscription struct {
 	limits  []Limit
 	mark    limitMark
 	filters filters
+	naming  naming
 	cost    time.Duration // of the filters
 	usage   *Usage
 	known   *ringbuf.KeySet // Request.Keys without Request.Added; nil = none were added
@@ -114,7 +115,8 @@ func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
 	sub.segmentLength = req.Segment
 	sub.payer = payer{req.Meter, req.Client}
 	sub.charge = filterCharge{holding{quota: req.Filters}, holding{quota: req.LargeFilters}}
-	if err := sub.charge.resize(req.Client, sub.filters); err != nil {
+	sub.naming.name(req.Keys)
+	if err := sub.charge.resize(req.Client, sub.naming.with(sub.filters)); err != nil {
 		sub.refusal = &Refusal{Err: err}
 	}
 	if req.Keys != nil && req.Added != nil {
@@ -266,6 +268,8 @@ func (sub *Subscription) begin(s *Stream, holder *clients.Holder, encoder Encode
 	s.set, s.holder, s.encoder = sub.set, holder, encoder
 	s.charge, s.limits, s.wakeFilter = sub.charge, sub.limits, sub.filters.wakeFilter()
 	sub.enter(&s.merge, holder, s.plain)
+	s.naming = sub.naming
+	s.claimKeys()
 	for i := range s.readers {
 		if r := &s.readers[i]; r.sub != nil {
 			if r.pace = sub.pace(i); r.pace != nil && r.pace.differ != nil {

@@ -230,6 +230,7 @@ type Feed struct {
 	Transform    string        `key:"transform"`     // a jq program, in place of each, event_key and event
 	Updates      string        `key:"updates"`       // UpdatesMerge, UpdatesReplace or ""
 	Login        Login         `key:"login"`
+	Demand       Demand        `key:"demand"`
 
 	UnmappedTimeout time.Duration `key:"unmapped_timeout"` // 0 = unmappable messages never make a stream count as down
 }

@@ -99,6 +99,7 @@ func (l *loader) checkFeed(path string, f *Feed) {
 	}
 	l.checkKind(path, f)
 	l.checkProvider(path, f)
+	l.checkDemand(path, f)
 	if f.HTTP3 {
 		for _, address := range append(slices.Clone(f.URL), f.Template) {
 			if strings.HasPrefix(address, "http:") {

@@ -67,7 +67,7 @@ topics:                       # retention per topic, for replay and snapshots
                               # may use half of bytes. Beyond that, the least recently updated keys are
                               # evicted and the state is partial
   ended: 1h                   # how long an ended topic stays readable
-  linger: 30s                 # how long a topic is pulled on demand after its last subscriber leaves
+  linger: 30s                 # how long a topic or key is pulled on demand after its last subscriber leaves
   forget: 24h                 # how long an idle topic's last id is remembered; a later resume may get a
                               # spurious gap. Also how long an erased topic stays unusable
   coalesce: 0s                # batch deliveries for this long: fewer writes, higher latency
@@ -278,6 +278,16 @@ feeds: []
 #      reuse: true                      # share a response until it expires; false: each connection logs in
 #    topic: tickers
 #    transform: '{key: .id, data: .}'   # a jq program, in place of each, event_key and event; takes topic, prefix or both
+#  - url: wss://provider.example/us
+#    topic: quotes/us
+#    event_key: "{symbol}"
+#    demand:                            # subscribe to the keys that viewers name; a poll has {keys} in its url
+#      subscribe: '{subscribe: .}'      # jq: from an array of keys to messages; a string is sent as it is
+#      unsubscribe: '{unsubscribe: .}'  # the same for keys that are no longer wanted
+#      allow: '^[A-Z.]{1,8}$'           # required: a regular expression for whole keys, since viewers choose them
+#      always: [SPY]                    # subscribed even without viewers
+#      max_keys: 1000                   # the provider's limit; further keys wait
+#      mirrors: [10.0.0.0/8]            # addresses and networks of mirrors that may want more than one client
 #  - url: https://provider.example/live
 #    poll: 15s                          # request this often; publish what changed, remove the keys that vanished
 #    topic: matches/live

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"freshet/cmd/freshet/internal/keyplan"
 	"freshet/origin"
 )
 
@@ -16,13 +17,19 @@ type Census struct {
 	Lag    float64 `json:"lag"`              // for how many seconds the relay has been behind the origin; 0 for templates
 	Topics int     `json:"topics,omitempty"` // how many topics of a template are pulled now
 	Status string  `json:"status,omitempty"` // up, connecting or down; of a template, that of its worst topic
+
+	Demand *keyplan.Status `json:"demand,omitempty"` // nil = the feed has none
 }
 
 // Census lists the feeds that this relay pulls now, by name.
 func (f *Feeds) Census() []Census {
 	list := []Census{}
 	for _, source := range f.steadySources() {
-		list = append(list, Census{Feed: source.Name, Lag: source.Lag().Seconds()})
+		feed := Census{Feed: source.Name, Lag: source.Lag().Seconds()}
+		if plan := planOf(source); plan != nil {
+			feed.Demand = new(plan.Status())
+		}
+		list = append(list, feed)
 	}
 	for source, topics := range f.demand.pulled() {
 		list = append(list, Census{Feed: source.Name, Topics: topics})

@@ -7,6 +7,7 @@
 //	steady.go         feeds of one topic or of a prefix, which are pulled all the time
 //	demand.go         topics that are pulled while somebody subscribes: at their owner
 //	demand_follow.go  the same at the relays with the subscribers
+//	wanted_keys.go    the setting demand: keys of a steady feed that are subscribed while somebody names them
 //	archive.go        events from before the logs of topics, where an origin can be read again
 //	commit.go         how both kinds commit events, and notice that another relay pulls
 //	store.go          the state of topics, for polls and snapshots

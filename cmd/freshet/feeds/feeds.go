@@ -37,7 +37,8 @@ type Feeds struct {
 	metrics *metrics
 	origins *origin.Metrics
 
-	configured atomic.Pointer[configured] // replaced by a reload
+	configured atomic.Pointer[configured]    // replaced by a reload
+	views      atomic.Pointer[[]config.View] // likewise
 	outages    outages
 	throttles  throttles
 
@@ -69,11 +70,12 @@ func Open(c *config.Config, log *slog.Logger, registry prometheus.Registerer) (*
 		log: log, metrics: newMetrics(registry), origins: origin.NewMetrics(registry), throttles: throttles{extended: make(chan struct{}, 1)},
 	}
 	if registry != nil {
-		registry.MustRegister(lags{f}, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		registry.MustRegister(lags{f}, keyCounts{f}, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "freshet_feed_outages", Help: "Topics and prefixes whose feed this relay is in charge of, and reports as down with freshet.source.",
 		}, f.outages.down))
 	}
 	f.configured.Store(new(configured))
+	f.views.Store(&c.Views)
 	f.demand, f.archive = newDemand(f), newArchive(f, c)
 	f.demand.setShare(c.Limits.AddressShare)
 	feeds, err := f.configure(c.Feeds)
@@ -156,6 +158,7 @@ func (f *Feeds) Reload(c *config.Config) (use func(), err error) {
 	return func() {
 		f.demand.setShare(c.Limits.AddressShare)
 		f.warn(c)
+		f.views.Store(&c.Views)
 		f.use(feeds)
 		f.node.RepeatOwnership()
 		f.relay.Topics().FollowAgain()

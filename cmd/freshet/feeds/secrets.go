@@ -60,7 +60,7 @@ func secretsOf(c config.Feed, environ []string) (s secrets) {
 	for _, text := range sent {
 		s.add(text)
 	}
-	for _, text := range append(sent, c.Transform) { // a program's other words would hide its errors
+	for _, text := range append(sent, c.Transform, c.Demand.Subscribe, c.Demand.Unsubscribe) { // a program's other words would hide its errors
 		for _, variable := range environ {
 			if _, value, _ := strings.Cut(variable, "="); len(value) >= 8 && strings.Contains(text, value) {
 				s.credentials = append(s.credentials, value)

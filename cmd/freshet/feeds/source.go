@@ -32,6 +32,9 @@ func newSource(c config.Feed, log *slog.Logger) (*origin.Source, origin.History,
 	if err := setMapping(source, c); err != nil {
 		return nil, nil, err
 	}
+	if err := setKeyPlan(source, c, log); err != nil {
+		return nil, nil, err
+	}
 	switch c.Kind() {
 	case config.NATS:
 		stream := &nats.Stream{

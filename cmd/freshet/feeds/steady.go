@@ -11,6 +11,7 @@ import (
 
 	"freshet/cluster"
 	"freshet/cluster/agree"
+	"freshet/cmd/freshet/internal/keyplan"
 	"freshet/origin"
 	"freshet/origin/sse"
 	"freshet/relay"
@@ -39,6 +40,7 @@ type steadyFeed struct {
 
 	// Static after construction.
 	topic    string // name of the feed's log
+	all      *Feeds
 	node     steadyNode
 	topics   *topic.Set
 	idle     bool          // this relay never owns a log
@@ -70,6 +72,8 @@ type steadyFeed struct {
 	pull    committer // of events
 	records committer // of the feed's log
 	reached progress
+
+	lastPlan *keyplan.Plan // of the last pull that had one; owned by the goroutine of run
 }
 
 // progress is where a successor continues.
@@ -105,7 +109,7 @@ const (
 
 func newSteadyFeed(all *Feeds, n steadyNode, log string) *steadyFeed {
 	f := &steadyFeed{
-		topic: log, node: n, topics: all.relay.Topics(), idle: all.idle, refresh: max(all.age/3, time.Second), metrics: all.metrics,
+		topic: log, all: all, node: n, topics: all.relay.Topics(), idle: all.idle, refresh: max(all.age/3, time.Second), metrics: all.metrics,
 		log: all.log.With("feed", strings.TrimPrefix(log, feedLog)), changed: make(chan struct{}),
 	}
 	f.throttle = all.throttles.of(strings.TrimPrefix(log, feedLog))
@@ -213,6 +217,9 @@ func (f *steadyFeed) pullUnder(ctx context.Context, stop context.CancelFunc, epo
 	defer f.metrics.pulled.Dec()
 	f.pulled.Store(source)
 	defer f.pulled.Store(nil)
+
+	stopKeys := f.followKeys(ctx, source)
+	defer stopKeys()
 
 	over := make(chan struct{})
 	var recording sync.WaitGroup

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/internal/keyplan"
 	"freshet/cmd/freshet/internal/transform"
 	"freshet/origin"
 	"freshet/origin/sse"
@@ -19,6 +21,7 @@ import (
 type Trial struct {
 	Feed    config.Feed
 	Topic   string    // the topic to pull, if the feed is a template
+	Keys    []string  // the keys that are wanted, if the feed has demand
 	Sample  io.Reader // saved messages; nil = connect to the origin
 	Environ []string  // variables whose values are secret if the feed sends them
 
@@ -28,6 +31,31 @@ type Trial struct {
 	// These can be nil.
 	Message func(m sse.Event)        // what the origin sent, before its events
 	Note    func(label, text string) // a transform's output or $memory, a gap, or an end
+}
+
+// planKeys makes a feed with demand subscribe to Keys, and shows what it sends for them.
+func (t *Trial) planKeys(plan *keyplan.Plan, out *printer) error {
+	switch {
+	case plan == nil && len(t.Keys) > 0:
+		return errors.New("-keys is for a feed with demand")
+	case plan == nil:
+		return nil
+	case len(t.Keys)+len(t.Feed.Demand.Always) == 0:
+		return errors.New("the feed has demand: name the wanted keys with -keys KEY,KEY")
+	}
+	if err := plan.Fix(t.Keys); err != nil {
+		return err
+	}
+	if t.Feed.Poll > 0 {
+		return nil
+	}
+	keys := slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.Keys, t.Feed.Demand.Always))))
+	farewells, err := plan.Try(keys)
+	for _, text := range farewells {
+		out.note("unsubscribe (not sent)", text)
+	}
+	plan.Trace = func(text string) { out.note("subscribe", text) }
+	return err
 }
 
 // Run ends with ctx, the sample, or the first connection that has brought a message. It returns an
@@ -49,6 +77,9 @@ func (t *Trial) Run(ctx context.Context) error {
 	}
 	if program, ok := source.Transform.(*transform.Feed); ok {
 		program.Trace = out.note
+	}
+	if err := t.planKeys(planOf(source), out); err != nil {
+		return err
 	}
 	source.Sink, source.Store = out, out
 	source.Dropped = func(why error) { t.Dropped(source.Describe(why)) }

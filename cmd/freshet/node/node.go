@@ -91,6 +91,7 @@ func (n *Node) openRelay(c *config.Config, pages http.Handler) (err error) {
 		return err
 	}
 	rc.Logs, rc.Ready, rc.Others = n.member, n.member.ready, n.member.askAudience
+	rc.Peers, rc.KeyScope = keyPeers{n.member.Node}, n.feeds.KeyScope
 	rc.Upstream, rc.Archive = n.feeds.Upstream(), n.feeds.Archive()
 	if err := n.openMirror(c, &rc); err != nil {
 		return err
@@ -114,6 +115,8 @@ func (n *Node) openRelay(c *config.Config, pages http.Handler) (err error) {
 		"subscribers": func(topic string) any { return n.relay.SubscribersOf(topic) },
 
 		ticketKeysQuestion: n.answerTicketKeys,
+		wantedKeysQuestion: n.answerWantedKeys,
+		newKeysQuestion:    n.answerNewKeys,
 		topicListQuestion:  n.answerTopicList,
 	}
 	n.rebalance(c)

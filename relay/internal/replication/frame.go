@@ -7,7 +7,7 @@
 //	a topic, if the log has Last-Event-ID    Status Event* ...
 //	otherwise, and after a lost position     Copy Event* Checkpoint Status Event* ...
 //	a topic, with route=true                 Route
-//	ControlTopic                             Revocations* | TokenRefused
+//	ControlTopic                             (Revocations | Invitation)* | TokenRefused
 //
 // The events of a copy ascend: first those that only the state retains, then the log.
 package replication
@@ -35,6 +35,9 @@ const (
 	BacklogHeader   = "Freshet-Backlog"   // of a request: about how many bytes of the log a copy may have
 )
 
+// MaxReport is the largest body of a mirror's POST, in bytes.
+const MaxReport = 1 << 20
+
 // EventOverhead is what each event adds to BacklogHeader's bytes: a mirror's memory for an Event.
 const EventOverhead = 128
 
@@ -52,6 +55,7 @@ const (
 	KindRoute        Kind = 'r'
 	KindRevocations  Kind = 'v' // all of them; empty without a token
 	KindTokenRefused Kind = 't' // the reason, as text
+	KindInvitation   Kind = 'i' // empty; the mirror should POST an audience.MirrorReport to ControlTopic
 )
 
 // A Checkpoint ends a copy.

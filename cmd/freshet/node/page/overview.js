@@ -21,9 +21,11 @@ import { $, bytes, duration, element, number, pill, table, topicLink } from "./v
  * @property {{client: string, taken: number}[]} clients
  * @property {{client: string, cores: number, throttled: boolean}[]} [costly]
  * @property {{client: string, topic: string, seconds: number}[] | null} slow
- * @property {{feed: string, lag: number, topics?: number, status?: string}[] | null} feeds
+ * @property {{feed: string, lag: number, topics?: number, status?: string, demand?: Demand}[] | null} feeds
  * @property {{view: string, sources: number, lag: number, events: number, errors?: Record<string, number>, last_error?: string}[]} [views]
  */
+/** @typedef {{count: number, keys?: string[]}} KeyGroup */
+/** @typedef {{max_keys: number} & Record<"wanted" | "subscribed" | "waiting" | "refused" | "without_value", KeyGroup>} Demand */
 /** @typedef {{name: string, now: Census, before: Census, first: Census}} Relay */
 
 const interval = 2000, chartPoints = 900, lookback = 600_000, topRows = 12;
@@ -61,6 +63,7 @@ function show(response) {
   showRelays(relays, [...seen].filter(name => !Object.hasOwn(response, name)));
   showCharts(relays);
   showFeeds(relays);
+  showDemand(relays);
   showViews(relays);
   showTopTopics(relays);
   showClients(relays);
@@ -122,6 +125,30 @@ function showFeeds(relays) {
     f.feed, f.topics ? "–" : duration(f.lag), f.topics ? number(f.topics) : "–", f.relay,
     f.status ? pill(f.status, f.status === "up" ? "good" : f.status === "down" ? "bad" : "warning") : "–",
   ]));
+}
+
+/** @param {Relay[]} relays */
+function showDemand(relays) {
+  const rows = relays.flatMap(r => r.now.feeds ?? []).flatMap(({ feed, demand }) => demand ? [[
+    feed,
+    keyGroup(demand.wanted),
+    `${number(demand.subscribed.count)} of ${number(demand.max_keys)}`,
+    keyGroup(demand.waiting),
+    keyGroup(demand.refused),
+    keyGroup(demand.without_value),
+  ]] : []);
+  $("demandSection").hidden = rows.length === 0;
+  table("demand", ["Feed", "Wanted", "Subscribed", "Waiting", "Refused by allow", "Without a value"], rows);
+}
+
+/**
+ * The number of keys and the first few. Viewers choose them, so they stay text.
+ * @param {KeyGroup} group
+ */
+function keyGroup({ count, keys = [] }) {
+  const shown = keys.slice(0, 3).map(key => key.length > 16 ? `${key.slice(0, 16)}…` : key);
+  if (count > shown.length) shown.push("…");
+  return count === 0 ? "0" : `${number(count)} (${shown.join(", ")})`;
 }
 
 /** One row for each view, over all relays. @param {Relay[]} relays */

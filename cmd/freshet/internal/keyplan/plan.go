@@ -1,0 +1,313 @@
+// Package keyplan decides which keys a feed with demand subscribes to.
+//
+//	audience.KeyReader ─▶ places: always, max_keys, the waiting line ─▶ origin.KeyPlan ─▶ provider
+//
+// A [Plan] runs at the relay that pulls the feed, and starts anew at its successor. The keys in the
+// topic's state say which had a place before. Run owns no goroutine but its own.
+package keyplan
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/internal/transform"
+	"freshet/relay/audience"
+)
+
+// A Plan is the origin.KeyPlan of one feed.
+type Plan struct {
+	// Trace is called with each message for the provider; can be nil. Set it before the first call.
+	Trace func(text string)
+
+	// Static after construction.
+	settings               config.Demand
+	allows                 func(key string) bool
+	subscribe, unsubscribe *transform.Program // nil for a poll
+	log                    *slog.Logger
+
+	// Guarded by mu.
+	mu        sync.Mutex
+	places    *places // nil = the plan is not known yet
+	published int     // the version of places for which current stands
+	current   context.Context
+	outdate   context.CancelFunc
+	former    map[string]bool // the keys of the last run, also of the plan that a reload has replaced
+	warned    map[string]time.Time
+}
+
+// New compiles the programs of a feed's demand. log can be nil.
+func New(settings config.Demand, log *slog.Logger) (_ *Plan, err error) {
+	if log == nil {
+		log = slog.New(slog.DiscardHandler)
+	}
+	p := &Plan{settings: settings, log: log, warned: map[string]time.Time{}}
+	p.current, p.outdate = context.WithCancel(context.Background())
+	if p.allows, err = (audience.Scope{Allow: settings.Allow}).Allows(); err != nil {
+		return nil, fmt.Errorf("demand.allow: %w", err)
+	}
+	if settings.Subscribe == "" {
+		return p, nil
+	}
+	if p.subscribe, err = transform.Compile(settings.Subscribe, "$keys"); err != nil {
+		return nil, fmt.Errorf("demand.subscribe: %w", err)
+	}
+	if p.unsubscribe, err = transform.Compile(settings.Unsubscribe, "$keys"); err != nil {
+		return nil, fmt.Errorf("demand.unsubscribe: %w", err)
+	}
+	return p, nil
+}
+
+// Fix plans for these keys instead of Run. It returns an error if the settings do not admit one of them.
+func (p *Plan) Fix(keys []string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.places = newPlaces(p.settings.Limit(), p.settings.Always)
+	for _, key := range keys {
+		if !p.allows(key) && !slices.Contains(p.settings.Always, key) {
+			return fmt.Errorf("demand.allow does not match the key %q", key)
+		}
+		p.places.want(key)
+	}
+	if len(p.places.keys) > p.settings.Limit() {
+		return fmt.Errorf("%d keys are more than demand.max_keys (%d)", len(p.places.keys), p.settings.Limit())
+	}
+	return nil
+}
+
+// Replace makes p remove the keys that the plan of the same feed had before a reload, even if the new
+// settings do not allow them.
+func (p *Plan) Replace(before *Plan) {
+	before.mu.Lock()
+	former := before.former // it is replaced, never changed
+	before.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.former = former
+}
+
+// Run follows the wanted keys until ctx ends. scope returns what to count, which a reload can change.
+// held has the keys of the topic's state.
+func (p *Plan) Run(ctx context.Context, counts *audience.Keys, scope func() audience.Scope, held []string) {
+	places := newPlaces(p.settings.Limit(), p.settings.Always)
+	for _, key := range held {
+		if p.allows(key) {
+			places.inherit(key, time.Now())
+		}
+	}
+	defer p.stop(places)
+	for ctx.Err() == nil {
+		p.follow(ctx, counts, scope, places)
+	}
+}
+
+// follow applies the counts of one reader, until another is needed.
+func (p *Plan) follow(ctx context.Context, counts *audience.Keys, scope func() audience.Scope, places *places) {
+	woken := make(chan struct{}, 1)
+	wake := func() {
+		select {
+		case woken <- struct{}{}:
+		default:
+		}
+	}
+	counted := scope()
+	reader, err := counts.Read(counted, wake)
+	if err != nil {
+		p.log.Error("wanted keys cannot be counted", "error", err)
+		select {
+		case <-ctx.Done():
+		case <-time.After(5 * time.Second):
+		}
+		return
+	}
+	defer reader.Close()
+	wake() // the counts may be known already
+	for isFirst := true; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-woken:
+		}
+		if !reader.Ready() {
+			continue
+		}
+		if !p.update(reader, places, isFirst) || scope().ID() != counted.ID() {
+			return
+		}
+		isFirst = false
+	}
+}
+
+// update takes the changed counts. It returns false if the reader has lost its place.
+func (p *Plan) update(reader *audience.KeyReader, places *places, isFirst bool) bool {
+	type count struct {
+		key         string
+		subscribers int
+	}
+	var changes []count
+	complete := reader.Next(func(key string, subscribers int) bool {
+		changes = append(changes, count{key, subscribers})
+		return true
+	})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	if isFirst {
+		places.doubt(now)
+	}
+	for _, c := range changes {
+		switch {
+		case c.subscribers == 0:
+			places.release(c.key)
+		case c.subscribers != audience.Refused:
+			places.want(c.key)
+		case !slices.Contains(p.settings.Always, c.key):
+			places.refused[c.key] = true
+		}
+	}
+	places.tick(now)
+	if p.places == nil || places.version != p.published {
+		p.places, p.published = places, places.version
+		p.announce()
+	}
+	if waiting := places.waiting.Len(); waiting > 0 && p.mayWarn("waiting") {
+		first := places.waiting.Front().Value.(*key).name
+		p.log.Warn("wanted keys wait for a place: demand.max_keys is reached", "waiting", waiting, "max_keys", places.most, "first", first)
+	}
+	return complete
+}
+
+// announce ends current. The caller holds p.mu.
+func (p *Plan) announce() {
+	p.outdate()
+	p.current, p.outdate = context.WithCancel(context.Background())
+}
+
+// mayWarn allows one warning of a kind a minute. The caller holds p.mu.
+func (p *Plan) mayWarn(kind string) bool {
+	if last, ok := p.warned[kind]; ok && time.Since(last) < time.Minute {
+		return false
+	}
+	p.warned[kind] = time.Now()
+	return true
+}
+
+func (p *Plan) stop(places *places) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.former = map[string]bool{}
+	subscribe, keep := places.planned()
+	for _, key := range slices.Concat(subscribe, keep) {
+		p.former[key] = true
+	}
+	p.places = nil
+}
+
+// Keys implements origin.KeyPlan, as the methods below do.
+func (p *Plan) Keys(ctx context.Context) (subscribe, keep []string, current context.Context, err error) {
+	for {
+		p.mu.Lock()
+		current = p.current
+		known := p.places != nil
+		if known {
+			subscribe, keep = p.places.planned()
+		}
+		p.mu.Unlock()
+		if known {
+			return subscribe, keep, current, nil
+		}
+		select {
+		case <-current.Done():
+		case <-ctx.Done():
+			return nil, nil, nil, context.Cause(ctx)
+		}
+	}
+}
+
+// Covers leaves the keys that no viewer could want to their publishers.
+func (p *Plan) Covers(key string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.former[key] || p.allows(key)
+}
+
+// Messages runs a program. If that fails, it runs for each key alone: one viewer's key must not keep
+// the others from being subscribed.
+func (p *Plan) Messages(keys, all []string, subscribe bool) (texts []string) {
+	program, setting := p.unsubscribe, "demand.unsubscribe"
+	if subscribe {
+		program, setting = p.subscribe, "demand.subscribe"
+	}
+	variable := arrayOf(all)
+	texts, err := program.Texts(arrayOf(keys), variable)
+	if err != nil {
+		p.mu.Lock()
+		if p.mayWarn(setting) {
+			p.log.Warn(setting+" failed: keys for which it fails alone are left out", "error", err)
+		}
+		p.mu.Unlock()
+	}
+	const retryFor = 2 * time.Second // a program that fails by its time limit would do so for each key
+	for began := time.Now(); err != nil && len(keys) > 0 && time.Since(began) < retryFor; keys = keys[1:] {
+		alone, _ := program.Texts(arrayOf(keys[:1]), variable)
+		texts = append(texts, alone...)
+	}
+	for i := 0; i < len(texts) && p.Trace != nil; i++ {
+		p.Trace(texts[i])
+	}
+	return texts
+}
+
+// Try runs both programs for keys, and returns the messages that would unsubscribe from them.
+func (p *Plan) Try(keys []string) (texts []string, err error) {
+	if _, err := p.subscribe.Texts(arrayOf(keys), arrayOf(keys)); err != nil {
+		return nil, fmt.Errorf("demand.subscribe: %w", err)
+	}
+	if texts, err = p.unsubscribe.Texts(arrayOf(keys), arrayOf(nil)); err != nil {
+		return nil, fmt.Errorf("demand.unsubscribe: %w", err)
+	}
+	return texts, nil
+}
+
+func arrayOf(keys []string) []any {
+	array := make([]any, len(keys))
+	for i, key := range keys {
+		array[i] = key
+	}
+	return array
+}
+
+// Subscribed starts the time after which a key without a value yields.
+func (p *Plan) Subscribed(keys []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.places != nil {
+		p.places.setSubscribed(keys, time.Now())
+	}
+}
+
+// HasValue stops that time, or starts it again.
+func (p *Plan) HasValue(key string, has bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.places != nil {
+		p.places.setValue(key, has, time.Now())
+	}
+}
+
+// Status counts the keys. They are all 0 while the plan is not known.
+func (p *Plan) Status() Status {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.places == nil {
+		return Status{MaxKeys: p.settings.Limit()}
+	}
+	return p.places.status()
+}
+
+// Settings returns those that New was given.
+func (p *Plan) Settings() config.Demand { return p.settings }
