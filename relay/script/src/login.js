@@ -44,6 +44,7 @@ export class Login {
       await undefined;
       if (occasion !== "first") answer = await login?.();
       if (typeof answer !== "string" && typeof token === "function") answer = await token();
+      if (typeof answer === "string") answer = checked(answer);
     } catch (error) {
       const isLatest = call === this.#calls - 1;
       if (isLatest && call >= this.#oldestValid) failed(`${error}`);
@@ -58,4 +59,15 @@ export class Login {
     else if (occasion === "refresh") this.token = typeof token === "string" ? token : undefined;
     answered(previous, !next && !!login);
   }
+}
+
+/**
+ * Returns a token without surrounding white space. It throws for a text that no header can carry,
+ * such as a proxy's error page, because the relay would never get to refuse that.
+ * @param {string} text
+ */
+function checked(text) {
+  const token = text.trim();
+  if (/[^ -\xff]/.test(token)) throw new TypeError("the token is no valid header value");
+  return token;
 }

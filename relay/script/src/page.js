@@ -11,7 +11,8 @@
  * @param {Observer} observer
  */
 export function observePage({ suspend, resume, offline, check }) {
-  const controller = new AbortController();
+  /** @type {(() => void)[]} */
+  const removals = [];
   const handlers = {
     freeze: suspend,
     pagehide: suspend,
@@ -35,8 +36,10 @@ export function observePage({ suspend, resume, offline, check }) {
     };
     // Some of the events are the window's, and some the document's.
     for (const target of [globalThis, globalThis.document]) {
-      target?.addEventListener?.(type, listener, { capture: true, signal: controller.signal });
+      target?.addEventListener?.(type, listener, { capture: true });
+      // The option "signal" would throw in jsdom, which rejects Node's AbortSignal.
+      removals.push(() => target?.removeEventListener?.(type, listener, { capture: true }));
     }
   }
-  return () => controller.abort();
+  return () => removals.forEach((remove) => remove());
 }

@@ -4,16 +4,18 @@ import { parseOrKeep } from "./event.js";
 
 /**
  * Returns what a response means that is no stream. A proxy answers with any status while the relay
- * is deployed, so only the relay's own problem is a refusal.
+ * is deployed, so only the relay's own 204 is an end, and only its own problem is a refusal.
+ * Both are no-store, a header that pages of other origins may read too.
  * @param {Response} response
  * @param {string} url
  * @returns {Promise<Outcome>}
  */
 export async function outcomeOf(response, url) {
   const { status, headers } = response;
-  if (status === 204) return { kind: "ended" };
+  const mayBeRelays = headers.get("Cache-Control")?.includes("no-store");
+  if (mayBeRelays && status === 204) return { kind: "ended" };
   const isLasting = status >= 400 && status < 500 && status !== 408 && status !== 429;
-  if (isLasting && headers.get("Content-Type")?.startsWith("application/problem+json")) {
+  if (mayBeRelays && isLasting && headers.get("Content-Type")?.startsWith("application/problem+json")) {
     const body = await response.text();
     if (isRelaysProblem(parseOrKeep(body), status)) return { kind: "refused", status, reason: body };
   }
