@@ -7,7 +7,8 @@ import type { Options, State, Status } from "./freshet.js";
  *
  * Components share a stream if their topic and their options other than "keys" and "initial" are
  * equal. "token" and "login" may be written inline: functions are not compared, but the tokens that
- * they return are. A component that mounts calls its "token" function.
+ * they return are. A component that mounts calls its "token" function, and so does one
+ * that renders with another function, unless an event has caused that render.
  */
 export function useTopic<Data = any>(topic: string | null, options?: Options): TopicState<Data>;
 

@@ -16,6 +16,63 @@ function covers(filter, key) {
   return filter.some((pattern) => matches(pattern, key));
 }
 
+// src/react/changes.js
+var FIRST_PAUSE = 250;
+var LONGEST_PAUSE = 8e3;
+var QUIET = 3e4;
+var showsNewState = false;
+var TokenWatch = class {
+  /** @type {Render | undefined} */
+  #last;
+  /** Whether the last two renders had the same function, so that it is not written inline. */
+  #isStable = false;
+  /** @param {Render} render that React has committed */
+  committed(render) {
+    const { view, state, options } = render;
+    const last = this.#last;
+    this.#last = render;
+    if (!last || last.options === options) return;
+    if (view === last.view && state !== last.state) markNewState();
+    const wasStable = this.#isStable;
+    this.#isStable = options.token === last.options.token;
+    if (this.#isStable || view.id !== last.view.id) return;
+    queueMicrotask(() => {
+      if (wasStable || !showsNewState) view.stream?.checkLogin();
+    });
+  }
+};
+function markNewState() {
+  if (showsNewState) return;
+  showsNewState = true;
+  queueMicrotask(() => queueMicrotask(() => showsNewState = false));
+}
+var Pacer = class {
+  #job;
+  #pause = 0;
+  #lastRun = -Infinity;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer;
+  /** @param {() => void} job */
+  constructor(job) {
+    this.#job = job;
+  }
+  request() {
+    const idle = Math.abs(Date.now() - this.#lastRun);
+    if (idle > QUIET) this.#pause = 0;
+    this.#timer ??= setTimeout(() => this.#run(), Math.max(this.#pause - idle, 0));
+  }
+  cancel() {
+    clearTimeout(this.#timer);
+    this.#timer = void 0;
+  }
+  #run() {
+    this.#timer = void 0;
+    this.#lastRun = Date.now();
+    this.#pause = Math.min(2 * this.#pause || FIRST_PAUSE, LONGEST_PAUSE);
+    this.#job();
+  }
+};
+
 // src/claims.js
 var PER_TOKEN = ["exp", "iat", "nbf", "jti"];
 function loginOf(token) {
@@ -73,7 +130,7 @@ function settle() {
     if (view.stream) continue;
     const { token } = view.options;
     const mustAsk = typeof token === "function";
-    const candidates = mustAsk ? asking.get(token) ?? [] : [...streams];
+    const candidates = mustAsk ? asking.get(token) ?? [] : [...streams].filter((each) => !each.hasTokenOfLogin);
     let stream = candidates.find((each) => each.id === view.id && each.status !== "refused");
     if (!stream) {
       stream = new Stream(
@@ -96,6 +153,8 @@ var Stream = class {
   reason;
   /** @type {unknown} from invalid options; the components throw it */
   error;
+  /** Whether a login function has returned a token, which a new component's might not. */
+  hasTokenOfLogin = false;
   #topic;
   /** @type {Set<View>} */
   #views = /* @__PURE__ */ new Set();
@@ -109,6 +168,9 @@ var Stream = class {
   #asks = 0;
   /** As in follow, the answers to earlier asks than this one are outdated. */
   #oldestValid = 0;
+  /** Whether a component has replaced its token function, perhaps after the first call. */
+  #hasOtherFunction = false;
+  #checks = new Pacer(() => this.#check());
   /**
    * @param {string} id
    * @param {string} topic
@@ -149,7 +211,20 @@ var Stream = class {
     this.following?.refresh();
     this.#notify();
   }
+  /** Refreshes if a component's token function now gives another login. */
+  checkLogin() {
+    this.#hasOtherFunction = true;
+    this.#checks.request();
+  }
+  async #check() {
+    if (this.hasTokenOfLogin) return;
+    const tokens = await tokensOf([...this.#views], "token").catch(() => void 0);
+    if (!this.following) return;
+    if (!tokens) this.checkLogin();
+    else if (tokens.some((token) => loginOf(token) !== this.#login)) this.refresh();
+  }
   #close() {
+    this.#checks.cancel();
     this.following?.close();
     this.following = void 0;
     streams.delete(this);
@@ -181,8 +256,8 @@ var Stream = class {
   }
   /** @param {Options} options */
   #start(options) {
-    if (typeof options.token === "function") options.token = () => this.#askForToken();
-    if (options.login) options.login = () => [...this.#views][0]?.options.login?.();
+    if (typeof options.token === "function") options.token = () => this.#askForToken("token");
+    if (options.login) options.login = () => this.#logIn();
     this.following = follow(this.#topic, options).on("status", (status, reason) => {
       this.status = status;
       this.reason = reason;
@@ -190,11 +265,24 @@ var Stream = class {
     });
     this.following.subscribe(() => this.#notify());
   }
-  /** Asks every component's function, and keeps the components whose login is that of the first. */
-  async #askForToken() {
+  /** Calls the first component's login function. A cookie is for all components, but a token is not. */
+  async #logIn() {
+    const login = [...this.#views][0]?.options.login;
+    const ask = this.#asks++;
+    const answer = await login?.();
+    if (typeof answer !== "string" || ask < this.#oldestValid) return answer;
+    this.hasTokenOfLogin = true;
+    return this.#askForToken("login", /* @__PURE__ */ new Map([[login, answer]]));
+  }
+  /**
+   * Asks every component's function, and keeps the components whose login is that of the first.
+   * @param {"token" | "login"} option
+   * @param {Map<unknown, unknown>} [answers] of the functions that were just called
+   */
+  async #askForToken(option, answers) {
     const views = [...this.#views];
     const ask = this.#asks++;
-    const tokens = await tokensOf(views);
+    const tokens = await tokensOf(views, option, answers);
     const [token] = tokens;
     if (ask < this.#oldestValid) return token;
     this.#oldestValid = ask;
@@ -223,6 +311,7 @@ var Stream = class {
       const isTwin = other !== this && other.id === this.id && other.#login === this.#login;
       if (!isTwin || other.status === "refused") continue;
       for (const view of this.#views) other.add(view);
+      if (this.#hasOtherFunction) other.checkLogin();
       this.#views.clear();
       return this.#close();
     }
@@ -237,14 +326,14 @@ function unionOf(views) {
   const isTooLong = keys.length > MOST_KEYS || length > LONGEST_FILTER;
   return isTooLong || keys.includes("*") ? ["*"] : keys;
 }
-function tokensOf(views) {
-  const answers = /* @__PURE__ */ new Map();
-  const ask = async ({ options: { token } }) => {
-    if (!answers.has(token)) answers.set(token, Promise.resolve().then(
-      /** @type {() => Token} */
-      token
-    ));
-    const answer = await answers.get(token);
+function tokensOf(views, option, answers = /* @__PURE__ */ new Map()) {
+  const ask = async ({ options }) => {
+    const source = (
+      /** @type {() => unknown} */
+      options[option]
+    );
+    if (!answers.has(source)) answers.set(source, Promise.resolve().then(source));
+    const answer = await answers.get(source);
     return typeof answer === "string" ? answer : void 0;
   };
   return Promise.all(views.map(ask));
@@ -413,9 +502,11 @@ var useTopic = (topic, options = {}) => {
     [id, JSON.stringify(filter)]
   );
   const state = useSyncExternalStore(view.subscribe, view.read, view.readRendered);
+  const watch = useMemo(() => new TokenWatch(), []);
   useEffect(() => {
     view.options = shared;
     committed.current = view;
+    watch.committed({ view, state, options: shared });
   });
   return state;
 };

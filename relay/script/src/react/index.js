@@ -8,6 +8,7 @@
 
 import { useEffect, useMemo, useRef, useSyncExternalStore } from "react";
 import { filterOf } from "../keys.js";
+import { TokenWatch } from "./changes.js";
 import { View } from "./view.js";
 
 /** @type {typeof import("../../react.js").useTopic} */
@@ -23,9 +24,11 @@ export const useTopic = (topic, options = {}) => {
     [id, JSON.stringify(filter)],
   );
   const state = useSyncExternalStore(view.subscribe, view.read, view.readRendered);
+  const watch = useMemo(() => new TokenWatch(), []);
   useEffect(() => {
     view.options = shared;
     committed.current = view;
+    watch.committed({ view, state, options: shared });
   });
   return state;
 };

@@ -1,10 +1,12 @@
 // Which views share a stream. They need equal options, and the same login. A token function says
 // what that is only when it is called. So new views with one begin on a stream of their own, which
 // merges into another, before it connects, if the tokens turn out to allow the same.
+// A login function is called only after a 401, so its views part and merge when it returns a token.
 
 import { follow } from "../../freshet.js";
 import { loginOf } from "../claims.js";
 import { covers } from "../keys.js";
+import { Pacer } from "./changes.js";
 
 /**
  * @import { Following, Options, Token } from "../../freshet.js"
@@ -55,7 +57,7 @@ function settle() {
     if (view.stream) continue;
     const { token } = view.options;
     const mustAsk = typeof token === "function";
-    const candidates = mustAsk ? (asking.get(token) ?? []) : [...streams];
+    const candidates = mustAsk ? (asking.get(token) ?? []) : [...streams].filter((each) => !each.hasTokenOfLogin);
     let stream = candidates.find((each) => each.id === view.id && each.status !== "refused");
     if (!stream) {
       stream = new Stream(view.id, /** @type {string} */ (view.topic));
@@ -76,6 +78,8 @@ export class Stream {
   reason;
   /** @type {unknown} from invalid options; the components throw it */
   error;
+  /** Whether a login function has returned a token, which a new component's might not. */
+  hasTokenOfLogin = false;
 
   #topic;
   /** @type {Set<View>} */
@@ -90,6 +94,9 @@ export class Stream {
   #asks = 0;
   /** As in follow, the answers to earlier asks than this one are outdated. */
   #oldestValid = 0;
+  /** Whether a component has replaced its token function, perhaps after the first call. */
+  #hasOtherFunction = false;
+  #checks = new Pacer(() => this.#check());
 
   /**
    * @param {string} id
@@ -138,7 +145,22 @@ export class Stream {
     this.#notify();
   }
 
+  /** Refreshes if a component's token function now gives another login. */
+  checkLogin() {
+    this.#hasOtherFunction = true;
+    this.#checks.request();
+  }
+
+  async #check() {
+    if (this.hasTokenOfLogin) return;
+    const tokens = await tokensOf([...this.#views], "token").catch(() => undefined);
+    if (!this.following) return;
+    if (!tokens) this.checkLogin();
+    else if (tokens.some((token) => loginOf(token) !== this.#login)) this.refresh();
+  }
+
   #close() {
+    this.#checks.cancel();
     this.following?.close();
     this.following = undefined;
     streams.delete(this);
@@ -173,8 +195,8 @@ export class Stream {
 
   /** @param {Options} options */
   #start(options) {
-    if (typeof options.token === "function") options.token = () => this.#askForToken();
-    if (options.login) options.login = () => [...this.#views][0]?.options.login?.();
+    if (typeof options.token === "function") options.token = () => this.#askForToken("token");
+    if (options.login) options.login = () => this.#logIn();
     this.following = follow(this.#topic, options).on("status", (status, reason) => {
       this.status = status;
       this.reason = reason;
@@ -183,11 +205,25 @@ export class Stream {
     this.following.subscribe(() => this.#notify());
   }
 
-  /** Asks every component's function, and keeps the components whose login is that of the first. */
-  async #askForToken() {
+  /** Calls the first component's login function. A cookie is for all components, but a token is not. */
+  async #logIn() {
+    const login = [...this.#views][0]?.options.login;
+    const ask = this.#asks++;
+    const answer = await login?.();
+    if (typeof answer !== "string" || ask < this.#oldestValid) return answer;
+    this.hasTokenOfLogin = true;
+    return this.#askForToken("login", new Map([[login, answer]]));
+  }
+
+  /**
+   * Asks every component's function, and keeps the components whose login is that of the first.
+   * @param {"token" | "login"} option
+   * @param {Map<unknown, unknown>} [answers] of the functions that were just called
+   */
+  async #askForToken(option, answers) {
     const views = [...this.#views];
     const ask = this.#asks++;
-    const tokens = await tokensOf(views);
+    const tokens = await tokensOf(views, option, answers);
     const [token] = tokens;
     if (ask < this.#oldestValid) return token;
     this.#oldestValid = ask;
@@ -220,6 +256,7 @@ export class Stream {
       const isTwin = other !== this && other.id === this.id && other.#login === this.#login;
       if (!isTwin || other.status === "refused") continue;
       for (const view of this.#views) other.add(view);
+      if (this.#hasOtherFunction) other.checkLogin();
       this.#views.clear();
       return this.#close();
     }
@@ -244,14 +281,16 @@ function unionOf(views) {
 /**
  * Returns the token of each view. A function that several have is called once.
  * @param {View[]} views
+ * @param {"token" | "login"} option
+ * @param {Map<unknown, unknown>} answers by function
  * @returns {Promise<Token[]>}
  */
-function tokensOf(views) {
-  const answers = new Map();
+function tokensOf(views, option, answers = new Map()) {
   /** @param {View} view */
-  const ask = async ({ options: { token } }) => {
-    if (!answers.has(token)) answers.set(token, Promise.resolve().then(/** @type {() => Token} */ (token)));
-    const answer = await answers.get(token);
+  const ask = async ({ options }) => {
+    const source = /** @type {() => unknown} */ (options[option]);
+    if (!answers.has(source)) answers.set(source, Promise.resolve().then(source));
+    const answer = await answers.get(source);
     return typeof answer === "string" ? answer : undefined;
   };
   return Promise.all(views.map(ask));

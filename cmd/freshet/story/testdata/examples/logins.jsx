@@ -14,7 +14,8 @@ const publish = (key, data) => plainFetch(`/events/private?key=${key}`, { method
 
 let renders = {};
 const states = {};
-function Row({ name, ...options }) {
+function Row({ name, inline, ...options }) {
+  if (inline) options.token = () => inline();
   const state = useTopic("private", { relay: "/", share: false, ...options });
   const text = [...state].map(([key, { text }]) => key + text).sort().join();
   const texts = (renders[name] ??= []);
@@ -104,6 +105,52 @@ async function check() {
     await shows(text);
   }
   equal("while a token string changes, the row shows", renders.a, ["", "ada1", "", "bob1"]);
+
+  await startOver();
+  for (const name of ["ada", "bob", "nobody", "ada"]) {
+    render([{ name: "a", token: async () => tokens[name]?.[0] }, own("b", "ada")]);
+    await shows(tokens[name] ? `${name}1` : "refused", "ada1");
+  }
+
+  await startOver();
+  render([own("a", "ada")]);
+  await shows("ada1");
+  const changesWhileAsked = async () => {
+    render([own("a", "ada"), own("b", "bob")]);
+    return tokens.ada[0];
+  };
+  render([own("a", "ada"), { name: "b", token: changesWhileAsked }]);
+  await shows("ada1", "bob1");
+
+  await startOver();
+  calls = 0;
+  for (const name of ["ada", "bob"]) {
+    const inline = async () => (calls++, tokens[name][0]);
+    render([{ name: "a", inline }]);
+    await shows(`${name}1`);
+    const before = calls;
+    for (const value of ["2", "3", "1"]) {
+      await publish(name, value);
+      await shows(name + value);
+    }
+    equal("events call an inline function", calls - before, 0);
+  }
+  const before = { calls, requests };
+  for (let i = 0; i < 20; i++) render([{ name: "a", inline: async () => (calls++, tokens.bob[1]) }]);
+  await until(() => calls > before.calls, () => "another function is not called");
+  await publish("bob", "2");
+  await shows("bob2");
+  await publish("bob", "1");
+  equal("twenty functions of one login cause", { calls, requests }, { ...before, calls: before.calls + 1 });
+
+  await startOver();
+  const logsIn = (name, user) => ({ name, token: undefined, login: async () => tokens[user][0] });
+  const both = [logsIn("a", "ada"), logsIn("b", "bob")];
+  render(both);
+  await shows("ada1", "bob1");
+  render([...both, logsIn("c", "bob")]);
+  await shows("ada1", "bob1", "bob1");
+  equal("with tokens from login, rows show", renders, { a: ["", "ada1"], b: ["", "bob1"], c: ["", "bob1"] });
 
   await startOver();
   for (const name of ["ada", "bob"]) {
