@@ -224,12 +224,13 @@ func playWrongBase(s *stage) {
 	for i := range 100 {
 		fmt.Fprintf(&text, "<%d>", i)
 	}
-	damaged := s.onMessage("99", func(frame *ws.Frame) {
-		frame.Payload = bytes.Replace(frame.Payload, []byte("99"), []byte("XX"), 1)
+	const last = "99>" // an id may contain the digits alone
+	damaged := s.onMessage(last, func(frame *ws.Frame) {
+		frame.Payload = bytes.Replace(frame.Payload, []byte(last), []byte("XX>"), 1)
 	})
 	s.put(quotes, "MSFT", text.String())
 	damaged("stay connected")
-	s.shows("the damaged base", values{"AAPL": "1", "MSFT": strings.Replace(text.String(), "99", "XX", 1)})
+	s.shows("the damaged base", values{"AAPL": "1", "MSFT": strings.Replace(text.String(), last, "XX>", 1)})
 	s.put(quotes, "MSFT", text.String()+"!")
 	s.shows("the right value after a delta with a wrong checksum", values{"AAPL": "1", "MSFT": text.String() + "!"})
 }
