@@ -20,6 +20,7 @@ var reconnectScenarios = []scenario{
 	{name: "reconnect/backoff", play: playBackoff},
 	{name: "reconnect/drain", play: playDrain},
 	{name: "reconnect/end", play: playEnd},
+	{name: "reconnect/end-while-away", play: playEndWhileAway},
 	{name: "reconnect/erased", play: playErased},
 	{name: "reconnect/close", play: playClose},
 	{name: "reconnect/pause", play: playPause, needs: featurePause},
@@ -99,6 +100,16 @@ func playEnd(s *stage) {
 	s.end(quotes)
 	s.showsMarked("the last values and the status ended", ended, screen{Values: values{"AAPL": "2"}}, screen{Values: values{"match": "2:1"}})
 	s.staysAway("not reconnect after the end")
+}
+
+// The last values and the close frame come together, and some libraries report the close first.
+func playEndWhileAway(s *stage) {
+	s.followQuote(rig.Settings{}, command{})
+	s.offline(func() {
+		s.put(quotes, "AAPL", "2", "MSFT", "3")
+		s.end(quotes)
+	})
+	s.showsMarked("the values that came just before the close", ended, screen{Values: values{"AAPL": "2", "MSFT": "3"}})
 }
 
 func playErased(s *stage) {
