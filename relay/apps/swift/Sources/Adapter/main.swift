@@ -1,0 +1,88 @@
+// Lets "freshet conform" drive the Swift client.
+import Foundation
+import Freshet
+
+#if canImport(FoundationNetworking)
+  import FoundationNetworking
+#endif
+
+struct Command: Decodable {
+  let `do`, client: String
+  let relay, tokenUrl: URL?
+  let topics, keys: [String]?
+  let delta: Bool?
+  let silence: Int?
+}
+
+struct Report: Encodable {
+  struct Topic: Encodable {
+    let values: [String: String]
+    let stale, partial, loading: Bool
+  }
+
+  let client, status: String
+  let topics: [String: Topic]
+}
+
+func write(_ line: some Encodable) throws {
+  FileHandle.standardOutput.write(try JSONEncoder().encode(line) + Data("\n".utf8))
+}
+
+func fetch(_ url: URL) async throws -> String {
+  let (body, response) = try await URLSession.shared.data(from: url)
+  guard (response as? HTTPURLResponse)?.statusCode == 200 else {
+    throw URLError(.badServerResponse)
+  }
+  return String(decoding: body, as: UTF8.self)
+}
+
+func show(_ state: TopicState) -> Report.Topic {
+  Report.Topic(
+    values: Dictionary(uniqueKeysWithValues: state.map { ($0.key, $0.value) }),
+    stale: state.stale, partial: state.partial, loading: state.loading)
+}
+
+@MainActor
+func start(_ command: Command) -> Following? {
+  guard let relay = command.relay, let topics = command.topics, let silence = command.silence
+  else { return nil }
+  var token: (@MainActor () async throws -> String)?
+  if let url = command.tokenUrl {
+    token = { try await fetch(url) }
+  }
+  let client = follow(
+    relay, topics: topics, keys: command.keys, delta: command.delta == true,
+    silence: .milliseconds(silence), token: token)
+  Task {
+    for await _ in client.states() {
+      let shown = Dictionary(uniqueKeysWithValues: topics.map { ($0, show(client.state($0))) })
+      try write(Report(client: command.client, status: client.status.rawValue, topics: shown))
+    }
+  }
+  return client
+}
+
+let lines = AsyncStream<String> { stream in
+  Thread.detachNewThread {
+    while let line = readLine() {
+      stream.yield(line)
+    }
+    stream.finish()
+  }
+}
+
+var clients: [String: Following] = [:]
+try write(["ready": true])
+for await line in lines {
+  let command = try JSONDecoder().decode(Command.self, from: Data(line.utf8))
+  let client = clients[command.client]
+  switch command.do {
+  case "follow": clients[command.client] = start(command)
+  case "setKeys": client?.setKeys(command.keys ?? [])
+  case "refresh": client?.refresh()
+  case "pause": client?.pause()
+  case "resume": client?.resume()
+  case "close": client?.close()
+  default: fatalError("unknown command: \(line)")
+  }
+}

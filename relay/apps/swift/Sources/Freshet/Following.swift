@@ -1,0 +1,358 @@
+import Foundation
+
+#if canImport(FoundationNetworking)
+  import FoundationNetworking
+#endif
+
+/// Connects to a relay, and follows 1 to 32 topics until `close()`.
+///
+/// - Parameters:
+///   - relay: An http or https URL, such as `https://relay.example`.
+///   - topics: The names of the topics.
+///   - keys: Up to 1,000 keys, where a trailing `*` makes a prefix, or nil for all.
+///   - delta: Whether to ask for each value as the difference from the last one.
+///   - silence: How long a connection may be without a message before it is replaced.
+///   - session: The session that makes the connections.
+///   - token: Gets a new token whenever one is needed.
+/// - Returns: The subscription.
+@MainActor
+public func follow(
+  _ relay: URL,
+  topics: [String],
+  keys: [String]? = nil,
+  delta: Bool = false,
+  silence: Duration = .seconds(45),
+  session: URLSession = URLSession(configuration: .default),
+  token: (@MainActor () async throws -> String)? = nil
+) -> Following {
+  precondition(["http", "https"].contains(relay.scheme), "relay must be an http or https URL")
+  precondition(!topics.isEmpty, "follow needs at least one topic")
+  precondition(silence > .zero, "silence must be positive")
+  let options = Options(
+    relay: relay, delta: delta, silence: silence, session: session, token: token)
+  let following = Following(options, Replica(topics: topics, keys: keys))
+  following.refresh()
+  return following
+}
+
+private let endReason = "the topic has ended"
+
+private struct Options {
+  let relay: URL
+  let delta: Bool
+  let silence: Duration
+  let session: URLSession
+  let token: (@MainActor () async throws -> String)?
+}
+
+/// Keeps the latest value of each key of some topics, and says when they may be wrong. Rules are
+/// those of "Writing a client".
+@MainActor
+public final class Following {
+  /// The status of the connection. `refused` is final, until `refresh()`.
+  public enum Status: String, Sendable {
+    case waiting, live, ended, refused
+  }
+
+  public private(set) var status = Status.waiting
+  /// Why the status is `waiting` or `refused`, if that is known.
+  public private(set) var detail: String?
+
+  private let options: Options
+  private var replica: Replica
+  private var listeners: [UUID: (topic: String?, stream: AsyncStream<TopicState>.Continuation)] =
+    [:]
+  private var notification: Task<Void, any Error>?
+  private var attempt: Task<Void, any Error>?  // from the wait before a connection to its end
+  private var watchdog: Task<Void, any Error>?
+  private var socket: URLSessionWebSocketTask?
+  private var token: String?
+  private var failures = 0  // since the last freshet.open
+  private var wasForbidden = false  // the relay's last answer was 4403
+  private var isPaused = false
+  private var isClosed = false
+
+  fileprivate init(_ options: Options, _ replica: Replica) {
+    self.options = options
+    self.replica = replica
+  }
+
+  private var isOver: Bool { status == .ended || status == .refused }
+
+  /// Returns the state of a followed topic, by default the first.
+  public func state(_ topic: String? = nil) -> TopicState {
+    guard let known = replica.topics.first(where: { topic == nil || $0.name == topic }) else {
+      preconditionFailure("\(topic ?? "") is not followed")
+    }
+    var state = known.state
+    state.stale = status == .waiting || status == .refused || known.isSourceDown
+    state.loading = !isOver && replica.isLoading
+    return state
+  }
+
+  /// Yields `state(topic)` at once, and after any topic or the status has changed, at most every
+  /// 16 ms. A slow reader gets only the newest. It ends with `close()`.
+  public func states(_ topic: String? = nil) -> AsyncStream<TopicState> {
+    AsyncStream(bufferingPolicy: .bufferingNewest(1)) { stream in
+      guard !isClosed else { return stream.finish() }
+      let id = UUID()
+      listeners[id] = (topic, stream)
+      stream.onTermination = { _ in
+        Task { @MainActor in self.listeners[id] = nil }
+      }
+      stream.yield(state(topic))
+    }
+  }
+
+  /// Replaces the key filter. Added keys get their current value.
+  public func setKeys(_ keys: [String]) {
+    let differs = replica.setKeys(keys)
+    if status == .live {
+      changeKeys()
+    } else if differs && status != .refused {
+      reconnect()
+    }
+    changed()
+  }
+
+  /// Continues with a new token, also after `refused`. Call it when the plan or user has changed.
+  public func refresh() {
+    token = nil
+    wasForbidden = false
+    reconnect()
+  }
+
+  /// Disconnects and keeps the values, as stale. Call it when the app enters the background.
+  public func pause() {
+    isPaused = true
+    if !isOver { disconnect(.waiting) }
+  }
+
+  /// Connects at once, unless connected or over, and catches up.
+  public func resume() {
+    isPaused = false
+    if status == .waiting { reconnect() }
+  }
+
+  /// Disconnects for good, and ends the streams of `states()`.
+  public func close() {
+    isClosed = true
+    pause()
+    for listener in listeners.values {
+      listener.stream.finish()
+    }
+  }
+
+  private func changed() {
+    guard notification == nil else { return }
+    notification = Task {
+      try await Task.sleep(for: .milliseconds(16))
+      notification = nil
+      for listener in listeners.values {
+        listener.stream.yield(state(listener.topic))
+      }
+    }
+  }
+
+  private func disconnect(_ next: Status) {
+    attempt?.cancel()
+    watchdog?.cancel()
+    socket?.cancel(with: .goingAway, reason: nil)
+    socket = nil
+    replica.disconnect()
+    status = next
+    changed()
+  }
+
+  private func reconnect(after delay: Duration = .zero, withOrigin: Bool = true) {
+    disconnect(.waiting)
+    guard !isPaused && !isClosed else { return }
+    attempt = Task {
+      try await Task.sleep(for: delay)
+      try Task.checkCancellation()
+      do {
+        try await connect(withOrigin: withOrigin)
+      } catch {
+        try Task.checkCancellation()
+        failed(error, withOrigin: withOrigin)
+      }
+    }
+  }
+
+  /// Runs one connection to its end. Once its task is canceled, it has no effect.
+  private func connect(withOrigin: Bool) async throws {
+    watch()
+    if token == nil, let fresh = try await options.token?() {
+      try Task.checkCancellation()
+      let trimmed = fresh.trimmingCharacters(in: .whitespacesAndNewlines)
+      guard !trimmed.isEmpty, trimmed.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
+        throw Failure(description: "a token must be printable ASCII")
+      }
+      token = trimmed
+    }
+    let socket = options.session.webSocketTask(with: try handshake(withOrigin: withOrigin))
+    socket.maximumMessageSize = 64 << 20  // the default, 1 MiB, is below the largest event
+    self.socket = socket
+    socket.resume()
+    do {
+      while true {
+        let frame = try await socket.receive()
+        try Task.checkCancellation()
+        if case .string(let text) = frame {
+          try receive(JSONDecoder().decode(Message.self, from: Data(text.utf8)))
+        }
+      }
+    } catch {
+      try Task.checkCancellation()
+      guard socket.closeReason == Data(endReason.utf8), !replica.hasEnded else { throw error }
+      try await fetchLastValues()
+    }
+  }
+
+  /// Gets the state of ended topics as JSON pages. Foundation may drop the messages that come just
+  /// before a close, and would do so again on the next connection.
+  private func fetchLastValues() async throws {
+    socket = nil
+    status = .waiting
+    replica.disconnect()
+    changed()
+    var pages: [Page] = []
+    repeat {
+      watch()
+      let request = try request(options.relay.scheme, ["format=json"], after: pages.last?.id)
+      let (body, _) = try await options.session.data(for: request)
+      try Task.checkCancellation()
+      pages.append(try JSONDecoder().decode(Page.self, from: body))
+    } while pages.last?.more == true
+    guard pages.last?.ended == true else { throw Failure(description: "a topic has continued") }
+    try replica.replace(with: pages)
+    closed(code: 1000, reason: endReason)
+  }
+
+  private func handshake(withOrigin: Bool) throws -> URLRequest {
+    let scheme = options.relay.scheme == "https" ? "wss" : "ws"
+    let features = options.delta ? ["heartbeat=true", "delta=true"] : ["heartbeat=true"]
+    var request = try request(scheme, features, after: replica.id)
+    #if canImport(FoundationNetworking)
+      request.setValue("Upgrade", forHTTPHeaderField: "Connection")  // or it sends keep-alive
+    #endif
+    if withOrigin {
+      request.setValue(origin(scheme).string, forHTTPHeaderField: "Origin")
+    }
+    return request
+  }
+
+  private func origin(_ scheme: String?) -> URLComponents {
+    var origin = URLComponents()
+    origin.scheme = scheme
+    origin.host = URLComponents(url: options.relay, resolvingAgainstBaseURL: true)?.host
+    origin.port = options.relay.port
+    return origin
+  }
+
+  private func request(_ scheme: String?, _ extra: [String], after id: String?) throws -> URLRequest
+  {
+    var query = replica.topics.map { parameter("topic", $0.name) } + ["from=state"] + extra
+    if let keys = replica.keysParameter { query.append(parameter("keys", keys)) }
+    if let id { query.append(parameter("last_event_id", id)) }
+    var parts = origin(scheme)
+    parts.path = options.relay.appendingPathComponent("events").path
+    parts.percentEncodedQuery = query.joined(separator: "&")
+    guard let url = parts.url else { throw URLError(.badURL) }
+
+    var request = URLRequest(url: url, cachePolicy: .reloadIgnoringLocalCacheData)
+    if let token { request.setValue("Bearer \(token)", forHTTPHeaderField: "Authorization") }
+    return request
+  }
+
+  /// Restarts the timer of rule 5.
+  private func watch() {
+    watchdog?.cancel()
+    watchdog = Task {
+      try await Task.sleep(for: options.silence)
+      try Task.checkCancellation()
+      closed(code: 1006, reason: "no message for \(options.silence)")
+    }
+  }
+
+  private func receive(_ message: Message) throws {
+    watch()
+    try replica.apply(message)
+    if message.event == "freshet.open" {
+      status = .live
+      detail = nil
+      failures = 0
+      wasForbidden = false
+    }
+    if message.event == "freshet.error" {
+      reconnect()  // the relay has rejected the filter, and will say why
+    } else {
+      changeKeys()
+    }
+    changed()
+  }
+
+  private func changeKeys() {
+    guard !replica.needsSnapshot else { return reconnect() }
+    guard let message = try? replica.startKeyChange() else { return }
+    Task { [socket] in try await socket?.send(.string(message)) }  // receive() sees a failure too
+  }
+
+  /// Finds the close code of a connection.
+  ///
+  /// `CloseCode` has no case for 4401 and the like, and Foundation may give 1003 or 1005 instead.
+  /// The same request without an Origin then gets the refusal as an HTTP status.
+  private func failed(_ error: any Error, withOrigin: Bool) {
+    let code = socket?.closeCode ?? .invalid
+    let reason = String(decoding: socket?.closeReason ?? Data(), as: UTF8.self)
+    let isCodeHidden = code == .unsupportedData || code == .noStatusReceived
+    let response = socket?.response as? HTTPURLResponse
+    let contentType = response?.value(forHTTPHeaderField: "Content-Type") ?? ""
+    if isCodeHidden && withOrigin {
+      detail = reason
+      reconnect(withOrigin: false)
+    } else if isCodeHidden {
+      closed(code: 1006, reason: "closed: \(reason)")  // its retry=N may be that of a 4401
+    } else if let response, !withOrigin, contentType.hasPrefix("application/problem+json") {
+      let isRefusal = [400, 401, 403, 404, 410].contains(response.statusCode)
+      closed(code: isRefusal ? 4000 + response.statusCode : 1013, reason: detail ?? "")
+    } else {
+      closed(code: code.rawValue, reason: reason.isEmpty ? "\(error)" : reason)
+    }
+  }
+
+  /// Decides what follows the end of an attempt: rules 4 and 6.
+  private func closed(code: Int, reason: String) {
+    detail = reason
+    let needsToken = code == 4401 || (code == 4403 && !wasForbidden)
+    let backoff = min(30_000, 1000 << min(failures, 5))
+    let delay = Duration.milliseconds(Int.random(in: backoff / 2...backoff))
+    failures += 1
+    if code == 1000 && reason == endReason {
+      detail = nil
+      replica.needsSnapshot ? reconnect() : disconnect(.ended)
+    } else if needsToken && options.token != nil {
+      token = nil
+      wasForbidden = code == 4403
+      if wasForbidden {
+        reconnect(after: max(delay, .seconds(1)))  // a revocation covers the rest of its second
+      } else {
+        reconnect(after: failures == 1 ? .zero : delay)
+      }
+    } else if (4400..<4500).contains(code) {
+      disconnect(.refused)
+    } else if reason.hasPrefix("retry="),
+      let asked = Int32(reason.dropFirst("retry=".count).prefix(while: \.isNumber))
+    {
+      reconnect(after: .milliseconds(asked))
+    } else {
+      reconnect(after: delay)
+    }
+  }
+}
+
+/// URLQueryItem would leave "+" as it is, which the relay reads as a space.
+private func parameter(_ name: String, _ value: String) -> String {
+  let plain = CharacterSet.urlQueryAllowed.subtracting(CharacterSet(charactersIn: "+&=;"))
+  return "\(name)=\(value.addingPercentEncoding(withAllowedCharacters: plain) ?? "")"
+}
