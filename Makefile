@@ -80,8 +80,8 @@ run: build ## run the demo: three relays, live matches and tickers, and a page (
 	@$(BIN)/freshet demo -relays 3 $(ARGS)
 
 # With the settings of "build", so that each package is compiled once.
-tools test lint: export CGO_ENABLED := 0
-tools test lint: export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+tools test lint clients: export CGO_ENABLED := 0
+tools test lint clients: export GOFLAGS := $(shell go env GOFLAGS) -trimpath
 
 .PHONY: test
 test: tools build ## run every test, with what they need installed first
@@ -93,6 +93,17 @@ browsers: NEEDS += firefox-esr:firefox-esr
 browsers: packages ## run the page script's tests in Chromium and in Firefox
 	go test -count 1 -run '^TestScript' -timeout $(TIMEOUT) ./cmd/freshet/story
 	go test -count 1 -run '^TestScript' -timeout $(TIMEOUT) ./cmd/freshet/story -firefox
+
+APPS ?= java dart swift
+
+.PHONY: clients
+clients: ## lint the clients for apps and run the conformance suite, with their toolchains installed first (APPS="java dart swift")
+	@set -e; for app in $(APPS); do echo "== $$app"; relay/apps/toolchains/$$app build; done
+	go test -count 1 -v -run '^TestApps' -timeout $(TIMEOUT) ./cmd/freshet/internal/conform -apps "$(APPS)"
+
+.PHONY: quickclients
+quickclients: APPS := java dart
+quickclients: clients ## the same without Swift, whose toolchain is large
 
 .PHONY: race
 race: tools ## run every test under the race detector

@@ -1,0 +1,113 @@
+package conform
+
+import (
+	"flag"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"freshet/cmd/freshet/child"
+	"freshet/cmd/freshet/internal/rig"
+)
+
+var builtApps = flag.String("apps", "", "the clients in relay/apps that make clients has built, separated by spaces")
+
+const checkout = "../../../.."
+
+// An app is a client in relay/apps.
+type app struct{ language, guide, file string }
+
+var apps = []app{
+	{"java", "android.md", "Watchlist.java"},
+	{"dart", "flutter.md", "watchlist.dart"},
+	{"swift", "ios.md", "main.swift"},
+}
+
+// eachApp runs a test for each client that has been built.
+func eachApp(t *testing.T, test func(*testing.T, app)) {
+	for _, a := range apps {
+		t.Run(a.language, func(t *testing.T) {
+			if !slices.Contains(strings.Fields(*builtApps), a.language) {
+				t.Skip("make clients runs this")
+			}
+			test(t, a)
+		})
+	}
+}
+
+func (a app) toolchain(t *testing.T, arguments ...string) *exec.Cmd {
+	command := exec.CommandContext(t.Context(), filepath.Join(checkout, "relay/apps/toolchains", a.language), arguments...)
+	command.Stderr = t.Output()
+	return command
+}
+
+// watchlist returns the first program of the guide.
+func (a app) watchlist(t *testing.T) string {
+	t.Helper()
+	guide, err := os.ReadFile(filepath.Join(checkout, "docs/guides", a.guide))
+	if err != nil {
+		t.Fatal(err)
+	}
+	block := regexp.MustCompile("(?s)```" + a.language + "\n(.*?)```").FindSubmatch(guide)
+	if block == nil {
+		t.Fatalf("%s has no block in %s", a.guide, a.language)
+	}
+	return string(block[1])
+}
+
+func TestAppsPass(t *testing.T) {
+	eachApp(t, func(t *testing.T, a app) {
+		if skipped := passes(t, a.toolchain(t, "adapter")); skipped > 0 {
+			t.Errorf("%d scenarios were skipped", skipped)
+		}
+	})
+}
+
+func TestAppsWatchlists(t *testing.T) {
+	eachApp(t, func(t *testing.T, a app) {
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		relay, err := rig.StartRelay(rig.Loopback, rig.Settings{})
+		must(err)
+		defer relay.Stop()
+		put := func(symbol, price string) {
+			must(relay.Publish(rig.Item{Topic: quotes, Key: symbol, Data: price}))
+		}
+		put("AAPL", "231.10")
+		put("MSFT", "428.50")
+		put("NVDA", "140.25")
+
+		file := filepath.Join(t.TempDir(), a.file)
+		must(os.WriteFile(file, []byte(strings.ReplaceAll(a.watchlist(t), "127.0.0.1:8080", relay.Address)), 0o600))
+		screen := child.NewTranscript()
+		program := a.toolchain(t, "run", file)
+		program.Stdout = screen
+		keyboard, err := program.StdinPipe()
+		must(err)
+		must(program.Start())
+		t.Cleanup(func() { _ = program.Wait() }) // the end of the test's context kills it
+		shows := func(line string) {
+			t.Helper()
+			must(screen.Await("(?m)^"+regexp.QuoteMeta(line)+"\n\\z", 2*time.Minute))
+		}
+
+		shows("AAPL 231.10, MSFT 428.50")
+		put("AAPL", "231.20")
+		shows("AAPL 231.20, MSFT 428.50")
+		_, err = io.WriteString(keyboard, "\n")
+		must(err)
+		shows("AAPL 231.20, NVDA 140.25")
+		relay.Drain()
+		shows("AAPL 231.20, NVDA 140.25 (stale)")
+	})
+}
