@@ -120,10 +120,12 @@ func (h *health) committed(now time.Time) {
 // expectEvents says whether a feed with a KeyPlan has keys. Without any, the timeouts for events do
 // not run, and a poll is up although it makes no request.
 func (h *health) expectEvents(now time.Time, expected bool) {
-	if expected == h.unsubscribed {
-		h.unsubscribed = !expected
+	switch {
+	case expected && h.unsubscribed:
+		h.unsubscribed, h.lastEvent = false, now
+	case !expected && !h.unsubscribed:
 		lackedEvents := h.starved != nil || h.unmappable != nil || h.link.suspicion != nil
-		h.lastEvent, h.unmappedSince = now, time.Time{}
+		h.unsubscribed, h.unmappedSince = true, time.Time{}
 		h.starved, h.unmappable, h.link.suspicion = nil, nil, nil
 		if lackedEvents && !h.link.opened.IsZero() {
 			h.works(now)

@@ -41,6 +41,7 @@ func (r *Relay) Reload(c Config) error {
 	}
 	r.policy.Store(newPolicy(&c))
 	r.checkLogins()
+	r.inviteReports()
 	l := r.config.Limits
 	l.Connections, l.Subscribers, l.Publishes, l.AddressShare = c.Limits.Connections, c.Limits.Subscribers, c.Limits.Publishes, c.Limits.AddressShare
 	l.Memory = c.Limits.Memory

@@ -183,7 +183,7 @@ func (r *Relay) decide(ctx context.Context, request access.Request) access.Verdi
 	}
 }
 
-// inviteReports tells the mirrors that the keys of another topic are counted.
+// inviteReports makes the mirrors ask again whose keys are counted.
 func (r *Relay) inviteReports() {
 	m := &r.mirrors
 	m.invitations.Add(1)

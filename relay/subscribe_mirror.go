@@ -194,6 +194,9 @@ func (s *controlStream) Heartbeat(max int) []byte {
 	if len(s.rest) > 0 || max < len(replication.Heartbeat) {
 		return nil
 	}
+	if s.relay.wantedKeys.Counting() { // the mirror may have been refused, and may read a topic by now
+		return invitation // as long as a heartbeat
+	}
 	return replication.Heartbeat
 }
 
