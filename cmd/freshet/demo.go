@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"syscall"
+	"time"
 
 	"freshet/cmd/freshet/cli"
 	"freshet/cmd/freshet/config"
@@ -31,7 +32,7 @@ var demoCommand = &cli.Command{
 	Details: `Publishes invented football matches and share prices to a relay over HTTP, as an origin does.
 It prints the URL of a page that follows them with two EventSource streams. On the page you can
 cut the streams, and see that no event is missing afterwards. A second page is a watchlist over a
-feed of 5,000 symbols, and a third follows a large match document as deltas.
+provider of 5,000 symbols, subscribed on demand. A third follows a large match document as deltas.
 
 -relays 3 runs a cluster of three relays, each a process of its own. A button on the page kills
 the relay that owns the prices.
@@ -81,7 +82,7 @@ func (d *demonstration) run(ctx context.Context, t *cli.Terminal) error {
 		return err
 	}
 	defer feed.Close()
-	d.config.Set("-feed", "feeds", "http://"+feed.Addr().String()+"/="+exchange.Topic)
+	d.config.Set("-feed", "feeds", exchange.Feeds(feed.Addr()))
 	conf, err := d.load(t)
 	if err != nil {
 		return err
@@ -93,9 +94,9 @@ func (d *demonstration) run(ctx context.Context, t *cli.Terminal) error {
 			return err
 		}
 	}
-	if conf.Topics.Keys == config.Default().Topics.Keys {
-		conf.Topics.Keys = exchange.Symbols
-		d.config.Set("-set", "topics.keys", fmt.Sprint(exchange.Symbols))
+	if conf.Topics.Linger == config.Default().Topics.Linger { // so that a visitor sees a symbol being unsubscribed
+		conf.Topics.Linger = 5 * time.Second
+		d.config.Set("-set", "topics.linger", conf.Topics.Linger.String())
 	}
 	market := exchange.New(d.seed)
 	trade := func(ctx context.Context) error { return market.Run(ctx, feed) }

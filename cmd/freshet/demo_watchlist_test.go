@@ -27,6 +27,8 @@ func TestDemoWatchlist(t *testing.T) {
 	await("all rows have a price", `priced(8)`)
 	await("a symbol is added", `addSymbol("az")`)
 	await("it has a price", `priced(9) && shown().some(row => row.startsWith("AZ"))`)
+	const followsList = `[...upstream.children].map(li => li.innerText).join() == shown().map(row => row.split(" ")[0]).join()`
+	await("it is subscribed at the provider", followsList)
 
 	// The front picks a relay by this cookie, and each edit of the list reconnects.
 	await("the owner of the prices serves the page", `(() => {
@@ -38,6 +40,7 @@ func TestDemoWatchlist(t *testing.T) {
 	})()`)
 	await("a symbol is removed", `!quotes.querySelector("button").click()`)
 	await("the page is live at another relay", `priced(8) && get("/demo/status").relays.some(r => r.serves) && !!(window.before = shown().join())`)
+	await("the removed symbols are unsubscribed", followsList)
 	await("prices move", `shown().join() != before && parseFloat(saved.innerText) > 90`)
 	picture(t, ctx, "watchlist")
 

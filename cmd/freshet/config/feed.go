@@ -10,13 +10,22 @@ import (
 	"strings"
 	"time"
 
+	"go.yaml.in/yaml/v3"
+
 	"freshet/origin/sse"
 )
 
 // parseFeeds reads feeds from one line: URL=TOPIC each, separated by blanks. TOPIC
 // may be a prefix that ends in a slash; then each event names its topic. A URL with
 // {topic} is a template, for the topics below a prefix, or with "*" for all.
+// A text that begins with "[" is a list in YAML, as for views.
 func parseFeeds(text string) ([]Feed, error) {
+	if strings.HasPrefix(text, "[") {
+		return parseYAML(text, "feeds", `[{url: "https://origin.example/", topic: news}]`, func(d *document, path string, node *yaml.Node) (feeds []Feed) {
+			list(d, path, node, &feeds, d.feed)
+			return feeds
+		})
+	}
 	var feeds []Feed
 	for _, word := range strings.Fields(text) {
 		feed := defaultFeed()

@@ -3,6 +3,7 @@
 import { follow } from "/freshet.js";
 
 const TOPIC = "demo/quotes";
+const MAX_ROWS = 50; // the keys that one client may want
 const $ = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 const search = /** @type {HTMLInputElement} */ ($("search"));
 const tenths = new Intl.NumberFormat("en", { minimumFractionDigits: 1, maximumFractionDigits: 1 });
@@ -75,8 +76,17 @@ function drawSearch() {
   const found = symbols.filter((symbol) => symbol.includes(text) && !rows.has(symbol)).slice(0, 24);
   $("found").replaceChildren(...found.map((symbol) => editButton(`+ ${symbol}`, `Add ${symbol}`, () => addRow(symbol))));
   if (!found.length) $("found").textContent = "No other symbol matches.";
+  if (rows.size >= MAX_ROWS) $("found").textContent = `One viewer may watch ${MAX_ROWS} symbols.`;
   $("watching").textContent = `${rows.size}`;
   $("curl").textContent = `curl -N '${location.origin}/events/${topic()}?from=state&keys=${[...rows.keys()]}'`;
+}
+
+/** @param {string[]} subscribed the symbols that the relays have subscribed to at the provider */
+function drawSubscriptions(subscribed) {
+  $("subscribed").textContent = `${subscribed.length}`;
+  const chip = (/** @type {string} */ symbol) =>
+    Object.assign(document.createElement("li"), { textContent: symbol, className: rows.has(symbol) ? "" : "others" });
+  $("upstream").replaceChildren(...subscribed.map(chip));
 }
 
 /** @param {Promise<Response>} request for the provider's status */
@@ -86,6 +96,7 @@ async function drawProvider(request) {
   const whole = status.bytes - (feedBytesAtLoad ??= status.bytes);
   providerStopped = status.down;
   $("provider").textContent = providerStopped ? "Restart the provider" : "Stop the provider";
+  drawSubscriptions(status.subscribed);
   $("received").textContent = tenths.format(received / 1000);
   $("whole").textContent = tenths.format(whole / 1000);
   $("saved").textContent = whole > received ? tenths.format(100 - (100 * received) / whole) : "–";
@@ -104,6 +115,6 @@ $("add").onsubmit = (event) => {
   $("found").querySelector("button")?.click();
 };
 $("provider").onclick = () => drawProvider(fetch(`/demo/exchange/status?down=${!providerStopped}`, { method: "POST" }));
-const poll = () => drawProvider(fetch("/demo/exchange/status")).then(() => setTimeout(poll, 1000));
+const poll = () => drawProvider(fetch("/demo/exchange/status")).then(() => setTimeout(poll, 500));
 poll();
 drawSearch();

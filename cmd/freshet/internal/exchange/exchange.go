@@ -1,18 +1,17 @@
-// Package exchange imitates a market data provider for the demo's watchlist: one SSE feed with the
-// quotes of 5,000 invented symbols, which the page can switch off.
+// Package exchange imitates a market data provider for the demo's watchlist: a WebSocket with
+// the quotes of 5,000 invented symbols, of which a connection may subscribe to 500. The page can switch it off.
 package exchange
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 )
@@ -20,6 +19,7 @@ import (
 const (
 	Topic   = "demo/quotes" // where the demo's relays put the feed
 	Symbols = 5000
+	Limit   = 500 // symbols that a connection may subscribe to
 
 	tick          = 100 * time.Millisecond
 	tradesPerTick = 100
@@ -28,7 +28,7 @@ const (
 type quote struct {
 	symbol     string
 	open, last float64
-	id         int64 // of its latest event
+	id         int64 // of its latest trade
 }
 
 func (q quote) appendEvent(dst []byte) []byte {
@@ -37,30 +37,32 @@ func (q quote) appendEvent(dst []byte) []byte {
 
 // An Exchange trades while Run runs.
 type Exchange struct {
-	symbols []string // static after construction; the most traded come first
+	// Static after construction.
+	symbols []string       // the most traded come first
+	index   map[string]int // of symbols and quotes
 
-	mu     sync.Mutex // guards the rest
-	rng    *rand.Rand
-	quotes []quote
-	id     int64
-	bytes  int // of all trades so far, as SSE
-	down   bool
+	mu          sync.Mutex // guards the rest
+	rng         *rand.Rand
+	quotes      []quote
+	id          int64
+	bytes       int // of all trades so far, as SSE
+	down        bool
+	connections map[*connection]bool
 }
 
 // New returns an exchange. The same seed gives the same symbols and prices.
 func New(seed uint64) *Exchange {
-	// Ids start at the clock, so that a relay with a history resumes from an earlier run.
-	e := &Exchange{rng: rand.New(rand.NewPCG(seed, 0)), id: time.Now().UnixMilli() * 10}
+	e := &Exchange{rng: rand.New(rand.NewPCG(seed, 0)), index: map[string]int{}, connections: map[*connection]bool{}}
 	const consonants, vowels = "BCDGHJLMNPQRSTVWXZ", "AEIOU"
-	for seen := map[string]bool{}; len(seen) < Symbols; {
+	for len(e.index) < Symbols {
 		symbol := ""
 		for _, letters := range []string{vowels, consonants, consonants, consonants} {
 			symbol += string(letters[e.rng.IntN(len(letters))])
 		}
-		if seen[symbol] {
+		if _, seen := e.index[symbol]; seen {
 			continue
 		}
-		seen[symbol] = true
+		e.index[symbol] = len(e.symbols)
 		price := math.Exp(2 + 4*e.rng.Float64())
 		e.id++
 		e.symbols = append(e.symbols, symbol)
@@ -72,6 +74,7 @@ func New(seed uint64) *Exchange {
 // Run trades, and serves the feed on l, until ctx ends.
 func (e *Exchange) Run(ctx context.Context, l net.Listener) error {
 	server := &http.Server{Handler: http.HandlerFunc(e.serveFeed), ReadHeaderTimeout: 10 * time.Second}
+	server.BaseContext = func(net.Listener) context.Context { return ctx } // Close does not end a WebSocket
 	defer server.Close()
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(l) }()
@@ -106,45 +109,10 @@ func (e *Exchange) trade() {
 	}
 }
 
-// since returns the quotes that have changed after an id, oldest first.
-func (e *Exchange) since(id int64) (changed []quote, down bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for _, q := range e.quotes {
-		if q.id > id {
-			changed = append(changed, q)
-		}
-	}
-	slices.SortFunc(changed, func(a, b quote) int { return cmp.Compare(a.id, b.id) })
-	return changed, e.down
-}
-
-func (e *Exchange) serveFeed(w http.ResponseWriter, r *http.Request) {
-	id, _ := strconv.ParseInt(r.Header.Get("Last-Event-ID"), 10, 64) // 0 gives every quote
-	changed, down := e.since(id)
-	if down {
-		w.Header().Set("Retry-After", "1")
-		http.Error(w, "the provider is down", http.StatusServiceUnavailable)
-		return
-	}
-	w.Header().Set("Content-Type", "text/event-stream")
-	text := []byte("retry: 100\n\n")
-	for ticks := time.Tick(tick); !down; changed, down = e.since(id) {
-		for _, q := range changed {
-			text, id = q.appendEvent(text), q.id
-		}
-		if _, err := w.Write(text); err != nil || http.NewResponseController(w).Flush() != nil {
-			return
-		}
-		text = text[:0]
-		<-ticks
-	}
-}
-
 // Controls serves the page's requests:
 //
 //	GET /symbols             all symbols
-//	GET /status              {"bytes","down"}
+//	GET /status              {"bytes","down","subscribed","limit"}
 //	POST /status?down=true   stops the provider, or restarts it
 func (e *Exchange) Controls() http.Handler {
 	mux := http.NewServeMux()
@@ -154,7 +122,12 @@ func (e *Exchange) Controls() http.Handler {
 		if r.Method == http.MethodPost {
 			e.down = r.URL.Query().Get("down") == "true"
 		}
-		status := map[string]any{"bytes": e.bytes, "down": e.down}
+		subscribed := []string{}
+		for c := range e.connections {
+			subscribed = slices.AppendSeq(subscribed, maps.Keys(c.sent))
+		}
+		slices.Sort(subscribed)
+		status := map[string]any{"bytes": e.bytes, "down": e.down, "subscribed": slices.Compact(subscribed), "limit": Limit}
 		e.mu.Unlock()
 		writeJSON(w, status)
 	})
