@@ -1,0 +1,211 @@
+package origin
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"freshet/origin/sse"
+)
+
+// A keyStage is all that surrounds a Source with a KeyPlan: the plan, the provider and the topic.
+type keyStage struct {
+	t        *testing.T
+	messages chan sse.Event
+
+	mu      sync.Mutex
+	wanted  []string
+	current context.Context
+	outdate func()
+	sent    []string // messages and URLs
+	values  map[string]sse.Event
+	down    error
+}
+
+func (s *keyStage) locked(do func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	do()
+}
+
+func (s *keyStage) Keys(context.Context) (subscribe, keep []string, current context.Context, _ error) {
+	s.locked(func() { subscribe, current = s.wanted, s.current })
+	return subscribe, nil, current, nil
+}
+func (*keyStage) Covers(key string) bool { return key != "foreign" }
+func (*keyStage) Subscribed([]string)    {}
+func (*keyStage) HasValue(string, bool)  {}
+func (*keyStage) Messages(keys, _ []string, subscribe bool) (texts []string) {
+	for _, key := range keys {
+		texts = append(texts, map[bool]string{true: "+", false: "-"}[subscribe]+key)
+	}
+	return texts
+}
+
+func (*keyStage) Capabilities() Capabilities                      { return Capabilities{} }
+func (s *keyStage) Dial(context.Context, Request) (Reader, error) { return s, nil }
+func (*keyStage) Place() string                                   { return "" }
+func (*keyStage) Close()                                          {}
+func (s *keyStage) Send(_ context.Context, text string) error {
+	s.locked(func() { s.sent = append(s.sent, text) })
+	return nil
+}
+func (s *keyStage) Next(ctx context.Context) ([]sse.Event, error) {
+	select {
+	case m := <-s.messages:
+		if m.Key == "" {
+			return nil, errors.New("cut")
+		}
+		return []sse.Event{m}, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// RoundTrip answers a poll with its keys.
+func (s *keyStage) RoundTrip(req *http.Request) (*http.Response, error) {
+	_ = s.Send(req.Context(), req.URL.RawQuery)
+	body := `"` + req.URL.Query().Get("k") + `"`
+	return &http.Response{StatusCode: 200, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body)), Request: req}, nil
+}
+
+type listedKeys struct{}
+
+func (listedKeys) Map(dst []sse.Event, m sse.Event, _ func(error)) ([]sse.Event, error) {
+	for key := range strings.SplitSeq(strings.Trim(string(m.Data), `"`), ",") {
+		dst = append(dst, sse.Event{Key: key, Data: []byte("1")})
+	}
+	return dst, nil
+}
+func (listedKeys) Type(sse.Event) string              { return "" }
+func (listedKeys) Topics() (names, prefixes []string) { return nil, nil }
+func (listedKeys) Produces(string, sse.Event) bool    { return true }
+
+func (*keyStage) Gap(context.Context, string, string, string) error { return nil }
+func (*keyStage) End(context.Context, string) error                 { return nil }
+func (*keyStage) Topics(context.Context, string, bool) []string     { return nil }
+func (s *keyStage) Restate(ctx context.Context, topic string, events []sse.Event, _ Restatement) (int, string, error) {
+	return s.Append(ctx, topic, events)
+}
+func (s *keyStage) Append(_ context.Context, _ string, events []sse.Event) (int, string, error) {
+	s.locked(func() {
+		for _, e := range events {
+			s.values[e.Key] = e.Clone()
+		}
+		maps.DeleteFunc(s.values, func(_ string, e sse.Event) bool { return e.Remove })
+	})
+	return len(events), "", nil
+}
+func (s *keyStage) State(context.Context, string, string) (state State, _ error) {
+	s.locked(func() { state = State{Events: slices.Collect(maps.Values(s.values)), MaxKeys: 1 << 20} })
+	return state, nil
+}
+
+func (s *keyStage) plan(keys ...string) {
+	s.locked(func() {
+		s.outdate()
+		s.wanted = keys
+		s.current, s.outdate = context.WithCancel(context.Background())
+	})
+}
+
+func (s *keyStage) quote(key string) { s.messages <- sse.Event{Key: key, Data: []byte("1")} }
+
+// expect checks what was sent since the last call, the keys of the state, and whether the feed is up.
+func (s *keyStage) expect(after time.Duration, sent, state string, up bool) {
+	s.t.Helper()
+	time.Sleep(after)
+	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	gotSent, gotState := strings.Join(s.sent, " "), strings.Join(slices.Sorted(maps.Keys(s.values)), " ")
+	if gotSent != sent || gotState != state || (s.down == nil) != up {
+		s.t.Fatalf("sent %q, the state has %q, down: %v; want %q, %q, up: %v", gotSent, gotState, s.down, sent, state, up)
+	}
+	s.sent = nil
+}
+
+func withKeyStage(t *testing.T, poll time.Duration, tell func(s *keyStage)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &keyStage{t: t, messages: make(chan sse.Event), outdate: func() {}, down: errUnconnected}
+		s.values = map[string]sse.Event{"LEFT": {Key: "LEFT"}}
+		s.plan()
+		source := &Source{Topic: "t", KeyPlan: s, Transport: s, Sink: s, Store: s, EventTimeout: time.Minute}
+		source.Health = func(_ string, err error) { s.locked(func() { s.down = err }) }
+		if poll > 0 {
+			source.URLs, source.Client = []string{"http://provider.example/?k={keys}"}, &http.Client{Transport: s}
+			source.Transport, source.Mapper = HTTPPoll{Interval: poll}, listedKeys{}
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { _ = source.Run(ctx, Place{}) })
+		defer running.Wait()
+		defer stop()
+		tell(s)
+	})
+}
+
+func TestSubscriptionsFollowThePlan(t *testing.T) {
+	withKeyStage(t, 0, func(s *keyStage) {
+		s.expect(10*time.Minute, "", "", true) // event_timeout does not run
+		s.plan("B", "A")
+		s.expect(0, "+A +B", "", true)
+		s.quote("A")
+		s.quote("B")
+		s.plan("B", "C")
+		s.expect(0, "-A +C", "B", true)
+		s.quote("A") // late
+		s.expect(0, "", "B", true)
+
+		s.locked(func() { s.values = map[string]sse.Event{"OTHER": {Key: "OTHER"}, "foreign": {Key: "foreign"}} }) // a partition heals
+		s.expect(auditEvery+time.Second, "-B +B", "foreign", true)
+		s.quote("")
+		s.expect(5*time.Second, "+B +C", "foreign", true)
+		s.expect(45*time.Second, "", "foreign", false) // event_timeout
+		s.plan()
+		s.expect(5*time.Second, "-B -C", "foreign", true)
+	})
+}
+
+func TestSubscriptionsObeyTheLimitsOfSend(t *testing.T) {
+	withKeyStage(t, 0, func(s *keyStage) {
+		var keys []string
+		for i := range 1500 {
+			keys = append(keys, strings.Repeat("k", i+1))
+		}
+		s.plan(keys...)
+		for _, want := range []int{1100, 1200, 1300, 1400, 1500, 1500} {
+			time.Sleep(time.Second + time.Microsecond)
+			s.locked(func() {
+				if got := len(s.sent); got > want || got < want-2 {
+					s.t.Errorf("%d messages were sent, want %d", got, want)
+				}
+			})
+		}
+	})
+}
+
+func TestPollsFollowThePlan(t *testing.T) {
+	withKeyStage(t, 20*time.Second, func(s *keyStage) {
+		s.expect(10*time.Minute, "", "", true)
+		s.plan("a b&c={login.x}/#", "A")
+		s.expect(time.Second, "k=A,a%20b%26c%3D%7Blogin.x%7D%2F%23", "A a b&c={login.x}/#", true)
+		s.plan("A", "B")
+		s.expect(time.Second, "k=A,B", "A B", true)
+		s.plan("B", "C")
+		s.expect(18*time.Second, "", "B", true) // only one poll of an interval is brought forward
+		s.expect(2*time.Second, "k=B,C", "B C", true)
+		s.plan()
+		s.expect(10*time.Minute, "", "", true)
+		s.plan("D")
+		s.expect(0, "k=D", "D", true)
+	})
+}

@@ -1,0 +1,215 @@
+package interest
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"freshet/ringbuf"
+)
+
+const testLinger = 30 * time.Second
+
+// A bench is a table whose clients may want 50 keys, and what Changes has said of it.
+type bench struct {
+	*Table
+	counts map[string]int
+}
+
+func newBench() *bench {
+	r := &Registry{Wake: func(string) {}}
+	r.SetShare(0.1)
+	return &bench{counts: map[string]int{}, Table: r.Open(Rule{
+		Topics:  []string{"t"},
+		Allows:  func(key string) bool { return strings.HasPrefix(key, "K") },
+		MaxKeys: 100,
+		Linger:  testLinger,
+		NewKey:  func() {},
+		Capped:  func(netip.Addr, int, bool) {},
+	})}
+}
+
+func address(n int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, byte(n >> 8), byte(n)}) }
+
+func numbered(from, n int) (keys []string) {
+	for i := range n {
+		keys = append(keys, fmt.Sprintf("K%05d", from+i))
+	}
+	return keys
+}
+
+func (b *bench) name(old *Claim, client int, keys []string) *Claim {
+	return b.registry.Update(old, address(client), maps.All(map[string]*ringbuf.KeySet{"t": ringbuf.NewKeySet(keys, nil)}))
+}
+
+// wanted returns the keys that have subscribers or linger.
+func (b *bench) wanted() (keys []string) {
+	b.Changes(func(key string, count int) { b.counts[key] = count })
+	maps.DeleteFunc(b.counts, func(_ string, count int) bool { return count == 0 })
+	for key, count := range b.counts {
+		if count != Refused {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+func (b *bench) want(t *testing.T, keys []string) {
+	t.Helper()
+	if got := b.wanted(); !slices.Equal(got, keys) {
+		t.Fatalf("wanted are %q, want %q", got, keys)
+	}
+}
+
+func TestChangingKeysHoldsNoMoreThanAShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench()
+		var claim *Claim
+		for i := range 20 {
+			claim = b.name(claim, 1, append(numbered(50*i, 50), "refused"))
+			b.want(t, numbered(50*i, 50))
+		}
+		claim = b.name(claim, 1, numbered(5000, 60))
+		b.want(t, numbered(5000, 50))
+		claim.Release()
+		time.Sleep(testLinger - time.Millisecond)
+		b.want(t, numbered(5000, 50))
+		time.Sleep(time.Millisecond)
+		b.want(t, nil)
+	})
+}
+
+func TestATableIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench()
+		var claims []*Claim
+		for i := range leastEntries/50 + 1 {
+			claims = append(claims, b.name(nil, i, numbered(50*i, 50)))
+		}
+		b.want(t, numbered(0, leastEntries))
+		claims[0].Release()
+		time.Sleep(testLinger)
+		b.wanted() // makes room
+		b.want(t, numbered(50, leastEntries))
+	})
+}
+
+func wholeReport(keys []string) Report {
+	r := Report{Next: "1"}
+	for _, key := range keys {
+		r.Counts = append(r.Counts, Count{key, 2})
+	}
+	return r
+}
+
+func TestMirrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench()
+		stranger := Reporter{ID: "a", Addr: address(1)}
+		b.Report(stranger, wholeReport(numbered(0, 60)))
+		b.Report(Reporter{ID: "b", Addr: address(1)}, wholeReport(numbered(100, 60)))
+		b.want(t, numbered(0, 50))
+		if next := b.Report(stranger, Report{After: "lost", Next: "9", Counts: []Count{{"K00000", 0}}}); next != "1" {
+			t.Errorf("a report out of turn got %q", next)
+		}
+		b.want(t, numbered(0, 50))
+		if next := b.Report(stranger, Report{After: "1", Next: "2", Counts: []Count{{"K00000", Lingering}}}); next != "" {
+			t.Errorf("with room for keys that were left out, the mirror got %q", next)
+		}
+		b.Report(stranger, wholeReport(numbered(1, 59)))
+		b.want(t, numbered(1, 50))
+
+		b.Report(Reporter{ID: "c", Addr: address(2), Listed: true}, wholeReport(numbered(1, 200)))
+		b.want(t, numbered(1, 200))
+		if b.counts["K00001"] != 4 {
+			t.Errorf("two mirrors with two viewers each count as %d", b.counts["K00001"])
+		}
+		for i := range 2 * maxMirrorsPerClient {
+			b.Report(Reporter{ID: fmt.Sprint(i), Addr: address(3)}, Report{Next: "1"})
+		}
+		if len(b.mirrors) != 3+maxMirrorsPerClient {
+			t.Errorf("%d mirrors are remembered", len(b.mirrors))
+		}
+		time.Sleep(mirrorTimeout)
+		b.want(t, numbered(1, 200))
+		time.Sleep(testLinger)
+		b.want(t, nil)
+	})
+}
+
+// Streams and mirrors of a few addresses come, change and go. A client within its share always has all its keys
+// counted, none exceeds its share, and in the end nothing is left.
+func TestTableModel(t *testing.T) {
+	for seed := range uint64(12) {
+		synctest.Test(t, func(t *testing.T) { playTable(t, seed) })
+	}
+}
+
+func playTable(t *testing.T, seed uint64) {
+	const clients, streams = 3, 9
+	random := rand.New(rand.NewPCG(seed, 0))
+	b := newBench()
+	var claims [streams]*Claim
+	var named [streams][]string
+	withMirrors := seed%2 == 1
+	for step := range 200 {
+		i := random.IntN(streams)
+		keys := append(numbered(random.IntN(80), random.IntN(1+random.IntN(60))), "no")
+		switch random.IntN(6) {
+		case 0:
+			claims[i].Release()
+			claims[i], named[i] = nil, nil
+		case 1:
+			time.Sleep(time.Duration(random.IntN(20)) * time.Second)
+		case 2:
+			if withMirrors {
+				report := wholeReport(keys)
+				report.Counts[0].N = Lingering
+				b.Report(Reporter{ID: fmt.Sprint(i), Addr: address(i % clients)}, report)
+			}
+		default:
+			claims[i], named[i] = b.name(claims[i], i%clients, keys), keys[:len(keys)-1]
+		}
+		b.wanted()
+		least, most := map[string]int{}, map[string]int{}
+		for client := range clients {
+			own := map[string]int{}
+			for i := client; i < streams; i += clients {
+				for _, key := range named[i] {
+					own[key]++
+					most[key]++
+				}
+			}
+			for key, n := range own {
+				if len(own) <= leastShare {
+					least[key] += n
+				}
+			}
+			if c := b.clients[address(client)]; c != nil && c.wanted() > leastShare {
+				t.Fatalf("seed %d, step %d: client %d wants %d keys", seed, step, client, c.wanted())
+			}
+		}
+		for _, key := range numbered(0, 140) {
+			if n := max(b.counts[key], 0); !withMirrors && (n < least[key] || n > most[key]) {
+				t.Fatalf("seed %d, step %d: %s has %d subscribers, want %d to %d", seed, step, key, n, least[key], most[key])
+			}
+		}
+	}
+	for _, claim := range claims {
+		claim.Release()
+	}
+	for range 2 {
+		time.Sleep(testLinger)
+		b.wanted()
+	}
+	if left := len(b.counts) + len(b.entries) + len(b.refused) + len(b.clients) + len(b.capped) + len(b.mirrors); left > 0 {
+		t.Fatalf("seed %d: left are %v, %d entries and %d clients", seed, b.counts, len(b.entries), len(b.clients))
+	}
+}
