@@ -61,7 +61,37 @@ func (a app) watchlist(t *testing.T) string {
 	return string(block[1])
 }
 
+// appScenarios check what these clients promise beyond the rules.
+var appScenarios = []scenario{
+	{name: "apps/keys-after-the-end", play: func(s *stage) {
+		s.followKeys(rig.Settings{})
+		s.end(quotes)
+		s.hasStatus("end", ended)
+		s.setKeys("c")
+		s.showsMarked("a key that it added after the end", ended, screen{Values: values{"c": "3"}})
+	}},
+	{name: "apps/calls-while-paused", play: func(s *stage) {
+		s.followKeys(rig.Settings{})
+		s.do("pause")
+		s.setKeys("c")
+		s.do("refresh")
+		s.staysAway("stay disconnected while it is paused")
+		s.do("resume")
+		s.shows("a key that it added while paused", values{"c": "3"})
+	}},
+	{name: "apps/prefix-of-a-character", play: func(s *stage) {
+		s.start(rig.Settings{})
+		s.put(quotes, "\u00e9", "1", "e\u0301", "2")
+		s.follow(command{Keys: []string{"e*"}})
+		s.shows("a key whose first byte matches", values{"e\u0301": "2"})
+	}},
+}
+
+// It must not be parallel, since it changes the list of scenarios.
 func TestAppsPass(t *testing.T) {
+	usual := scenarios
+	scenarios = slices.Concat(usual, appScenarios)
+	defer func() { scenarios = usual }()
 	eachApp(t, func(t *testing.T, a app) {
 		if skipped := passes(t, a.toolchain(t, "adapter")); skipped > 0 {
 			t.Errorf("%d scenarios were skipped", skipped)
