@@ -4,7 +4,9 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"freshet/relay/internal/websocket"
@@ -19,6 +21,7 @@ import (
 type segmentRequest struct {
 	idInHeader   bool
 	charsetInURL bool
+	isAmbiguous  bool // a cache may take its Last-Event-ID or Origin for another request's
 }
 
 // segmentThrottleTimeout is throttleTimeout for a segment that others may be waiting for. After a
@@ -48,8 +51,20 @@ func parseSegment(req *http.Request, query url.Values, wanted *topic.Request, f 
 	f.segment = &segmentRequest{
 		idInHeader:   req.Header.Get("Last-Event-Id") != "",
 		charsetInURL: needsCharset(nil, query),
+		isAmbiguous:  !isNormalized(req.Header["Last-Event-Id"]) || !isNormalized(req.Header["Origin"]),
 	}
 	return nil
+}
+
+// isNormalized reports whether the lines of a header are in the form in which a cache compares them.
+// RFC 9111, section 4.1, lets it join lines and drop white space, and Traffic Server also drops quotes
+// and empty elements. The relay does none of that, so it responds differently to the other forms.
+func isNormalized(lines []string) bool {
+	if len(lines) != 1 {
+		return len(lines) == 0
+	}
+	hasEmptyElement := slices.Contains(strings.Split(lines[0], ","), "")
+	return !hasEmptyElement && !strings.ContainsAny(lines[0], "\" \t")
 }
 
 // isFromCache reports whether a request for a segment comes from a listed proxy that names no client.
@@ -80,7 +95,11 @@ func (a *arrival) segmentHeaders(lifetime time.Duration) {
 		h.Set("Cache-Control", "private, no-store, no-transform")
 		return
 	}
-	if lifetime == 0 || request.idInHeader && !policy.cdnVary {
+	dependsOnMore := request.idInHeader
+	if policy.cdnVary {
+		dependsOnMore = request.isAmbiguous
+	}
+	if lifetime == 0 || dependsOnMore {
 		return
 	}
 	// Varnish serves an expired response for ten more seconds unless stale-while-revalidate says otherwise.

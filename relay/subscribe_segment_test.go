@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -128,6 +129,38 @@ func TestSegmentHeaders(t *testing.T) {
 				if got := w.Header().Get(name); got != c.want[i] {
 					t.Errorf("%s: %s is %q, want %q", c.name, name, got, c.want[i])
 				}
+			}
+		})
+	}
+}
+
+// A cache that takes two forms of a header for the same must not store the response to the odd one.
+func TestSegmentWithAmbiguousHeader(t *testing.T) {
+	const site, id = "https://site.example", "Last-Event-ID"
+	for _, c := range []struct {
+		header []string
+		stored bool
+	}{
+		{[]string{"Origin", site, id, "0.1-0,1-0"}, true},
+		{[]string{"Origin", site + ","}, false},
+		{[]string{"Origin", `"` + site + `"`}, false},
+		{[]string{"Origin", "", "Origin", site}, false},
+		{[]string{id, ""}, false},
+		{[]string{id, ",0.1-0,1-0"}, false},
+		{[]string{id, "0.1-0,,1-0"}, false},
+		{[]string{id, "0.1-0, 1-0"}, false},
+		{[]string{id, "0.1-0,\t1-0"}, false},
+		{[]string{id, "0.1-0", id, "1-0"}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			request, w := httptest.NewRequest("GET", "/events?topic=a&topic=b&segment=1s", nil), httptest.NewRecorder()
+			for pair := range slices.Chunk(c.header, 2) {
+				request.Header.Add(pair[0], pair[1])
+			}
+			newTestRelay(t, Config{CDNVary: true, Origins: []string{site}}).Handler().ServeHTTP(w, request)
+			lastIDOf(t, w)
+			if got := w.Header().Get("Cache-Control"); strings.Contains(got, "no-store") == c.stored {
+				t.Errorf("%q: Cache-Control is %s", c.header, got)
 			}
 		})
 	}
