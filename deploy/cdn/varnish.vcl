@@ -72,16 +72,21 @@ sub vcl_backend_response {
   }
 }
 
-sub vcl_backend_error {
-  if (bereq.method == "GET" && bereq.http.Accept ~ "text/event-stream") {
-    # Any other status would stop an EventSource for good.
-    set beresp.status = 200;
-    set beresp.http.Content-Type = "text/event-stream";
-    set beresp.http.Cache-Control = "no-store";
-    set beresp.http.Access-Control-Allow-Origin = "*";
-    set beresp.ttl = 1s;
-    set beresp.grace = 0s;
-    set beresp.body = {"retry: 3000
+# Any status but 200 would stop an EventSource for good. This is decided for each viewer, because all who
+# wait for a fetch get its error, whoever asked first.
+sub vcl_deliver {
+  if (resp.status >= 500 && req.method == "GET" && req.http.Accept ~ "text/event-stream") {
+    return (synth(200, "No Relay"));
+  }
+}
+
+sub vcl_synth {
+  if (resp.reason == "No Relay") {
+    set resp.http.Content-Type = "text/event-stream";
+    set resp.http.Cache-Control = "no-store";
+    set resp.http.Access-Control-Allow-Origin = req.http.Origin;
+    set resp.http.Access-Control-Allow-Credentials = "true";
+    set resp.body = {"retry: 3000
 "};
     return (deliver);
   }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -139,7 +140,7 @@ func TestCDNCollapses(t *testing.T) {
 	for _, kind := range cacheKinds {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
-			relay := startBehindCache(t, "cdn.vary=true")
+			relay := startBehindCache(t, "cdn.vary=true", "cors.origins="+cdnSite)
 			cache := startCache(t, kind, "", relay.URL("plain"))
 			const keys, viewers = 200, 40
 			for key := range keys {
@@ -162,18 +163,81 @@ func TestCDNCollapses(t *testing.T) {
 				t.Errorf("%d requests became %.0f, want at most %.0f", 3*viewers, requests, most)
 			}
 			runGuide(t, cache, kind == caches.Varnish)
-
-			if kind == caches.TrafficServer {
-				return // it cannot make up an event stream
-			}
+			wantOddHeadersIsolated(t, cache)
 			_ = relay.Kill()
-			request, _ := http.NewRequestWithContext(ctx, "GET", cache+"/events/other?segment=1s", nil)
-			request.Header.Set("Accept", "text/event-stream")
-			if response, text := fetch(t, request); response.StatusCode != 200 || text != "retry: 3000\n" || response.Header.Get("Content-Type") != "text/event-stream" {
-				t.Errorf("without a relay: %s %v %q", response.Status, response.Header, text)
+			wantRetry(t, cache, kind)
+		})
+	}
+}
+
+const cdnSite = "https://site.example"
+
+// fetchAsPage requests a segment as an EventSource of cdnSite does. header has names and values that
+// replace its own.
+func fetchAsPage(t *testing.T, target string, header ...string) (*http.Response, string) {
+	request, _ := http.NewRequestWithContext(t.Context(), "GET", target, nil)
+	request.Header.Set("Accept", "text/event-stream")
+	request.Header.Set("Origin", cdnSite)
+	for pair := range slices.Chunk(header, 2) {
+		request.Header.Set(pair[0], pair[1])
+	}
+	return fetch(t, request)
+}
+
+func allowsCookies(response *http.Response) bool {
+	h := response.Header
+	return h.Get("Access-Control-Allow-Origin") == cdnSite && h.Get("Access-Control-Allow-Credentials") == "true"
+}
+
+// wantOddHeadersIsolated checks that a page does not get the response to a header that resembles its own.
+func wantOddHeadersIsolated(t *testing.T, cache string) {
+	target := cache + "/events/match?segment=1s"
+	_, text := fetchAsPage(t, target)
+	end := segmentEnd.FindStringSubmatch(text)
+	if end == nil {
+		t.Fatalf("the segment is %q", text)
+	}
+	const name = "Last-Event-ID"
+	id := end[1]
+	var all sync.WaitGroup
+	for i, odd := range [][2]string{{name, id + ","}, {name, `"` + id + `"`}, {"Origin", cdnSite + ","}, {"Origin", `"` + cdnSite + `"`}} {
+		all.Go(func() {
+			own := fmt.Sprint(target, "&case=", i)
+			fetchAsPage(t, own, name, id, odd[0], odd[1])
+			response, text := fetchAsPage(t, own, name, id)
+			if !allowsCookies(response) || strings.Contains(text, "freshet.gap") {
+				t.Errorf("after a request with %s, a page gets %v %.300q", odd, response.Header, text)
 			}
 		})
 	}
+	all.Wait()
+}
+
+// wantRetry checks that pages are told to wait while no relay is there, also if they send cookies or
+// share a fetch with clients that get an error.
+func wantRetry(t *testing.T, cache string, kind caches.Kind) {
+	target := cache + "/events/other?segment=1s"
+	var all sync.WaitGroup
+	for range 10 {
+		all.Go(func() {
+			if response, _ := fetchAsPage(t, target, "Accept", "*/*"); response.StatusCode < 500 {
+				t.Errorf("without a relay, curl gets %s", response.Status)
+			}
+		})
+		all.Go(func() {
+			began := time.Now()
+			response, text := fetchAsPage(t, target)
+			isStream := response.StatusCode == http.StatusOK && response.Header.Get("Content-Type") == "text/event-stream"
+			waits := text == "retry: 3000\n"
+			if kind == caches.TrafficServer {
+				waits = text == "" && time.Since(began) > 2*time.Second
+			}
+			if !isStream || !waits || !allowsCookies(response) {
+				t.Errorf("without a relay, a page gets %s %v %q", response.Status, response.Header, text)
+			}
+		})
+	}
+	all.Wait()
 }
 
 func fetch(t *testing.T, request *http.Request) (*http.Response, string) {
@@ -224,7 +288,7 @@ func runGuide(t *testing.T, cache string, streams bool) {
 	if len(commands) != 3 {
 		t.Fatalf("the guide has the commands %q", commands)
 	}
-	wants := []string{`^event: freshet.open\n$`, `^(?: *\d+ retry: \d+\n){1,2}$`, `^event: freshet.gap\n$`}
+	wants := []string{`^2\n$`, `^(?: *\d+ retry: \d+\n){1,2}$`, `^event: freshet.gap\n$`}
 	for i, command := range commands {
 		if i == 0 && !streams {
 			continue
