@@ -27,8 +27,9 @@ var cacheKinds = []caches.Kind{caches.Varnish, caches.TrafficServer, caches.Ngin
 // ignoreVary makes Varnish a cache that knows no Vary but Accept-Encoding.
 const ignoreVary = "sub vcl_backend_response { unset beresp.http.Vary; }\n"
 
-// startCache runs a cache with the configuration of deploy/cdn, and returns its URL.
-func startCache(t *testing.T, kind caches.Kind, vcl string, relays ...string) string {
+// startCache runs a cache with the configuration of deploy/cdn. That takes seconds, so it returns a
+// function that waits for the cache's URL.
+func startCache(t *testing.T, kind caches.Kind, vcl string, relays ...string) (await func() string) {
 	t.Helper()
 	c := caches.Config{Kind: kind, Source: sourceRoot + "/deploy/cdn", VCL: vcl}
 	var err error
@@ -39,14 +40,25 @@ func startCache(t *testing.T, kind caches.Kind, vcl string, relays ...string) st
 	for i := range c.Relays {
 		c.Relays[i] = strings.TrimPrefix(relays[i%len(relays)], "http://")
 	}
-	cache, err := caches.Start(c)
-	if errors.Is(err, exec.ErrNotFound) {
-		t.Skipf("%s is not installed; make test does that", kind)
-	} else if err != nil {
-		t.Fatal(err)
+	var cache *caches.Cache
+	var starting sync.WaitGroup
+	starting.Go(func() { cache, err = caches.Start(c) })
+	t.Cleanup(func() {
+		starting.Wait()
+		if err == nil {
+			cache.Stop()
+		}
+	})
+	return func() string {
+		t.Helper()
+		starting.Wait()
+		if errors.Is(err, exec.ErrNotFound) {
+			t.Skipf("%s is not installed; make test does that", kind)
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		return "http://" + cache.Address
 	}
-	t.Cleanup(cache.Stop)
-	return "http://" + cache.Address
 }
 
 func startBehindCache(t *testing.T, settings ...string) *program {
@@ -54,20 +66,26 @@ func startBehindCache(t *testing.T, settings ...string) *program {
 	return startProgram(t, append(flags, "-set", "retry=1s")...)
 }
 
+// cdnPage has a viewer for each parameter, whose value is "script URL" or "EventSource URL". A tab
+// for each would take most of the test's time to open.
 const cdnPage = `<!doctype html><script type="module">
-const query = new URLSearchParams(location.search), cache = query.get("cache");
-const seen = [], gaps = [];
-window.report = () => JSON.stringify([new Set(seen).size, seen.length, gaps]);
-if (query.get("by") === "script") {
-  const { follow } = await import(cache + "/freshet.js");
-  const match = follow("match", { from: "start", segment: "1s", share: false });
-  match.on("message", ({ text }) => seen.push(text));
-  match.on("gap", (gap) => gaps.push(gap));
-} else {
-  const source = new EventSource(cache + "/events/match?from=start&segment=1s");
-  source.onmessage = ({ data }) => seen.push(data);
-  source.addEventListener("freshet.gap", ({ data }) => gaps.push(data));
-  source.onerror = () => source.readyState === EventSource.CLOSED && gaps.push("closed");
+const reports = new Map();
+window.report = (name) => reports.get(name)?.();
+for (const [name, how] of new URLSearchParams(location.search)) {
+  const [by, cache] = how.split(" ");
+  const seen = [], gaps = [];
+  reports.set(name, () => JSON.stringify([new Set(seen).size, seen.length, gaps]));
+  if (by === "script") {
+    const { follow } = await import(cache + "/freshet.js");
+    const match = follow("match", { from: "start", segment: "1s", share: false });
+    match.on("message", ({ text }) => seen.push(text));
+    match.on("gap", (gap) => gaps.push(gap));
+  } else {
+    const source = new EventSource(cache + "/events/match?from=start&segment=1s");
+    source.onmessage = ({ data }) => seen.push(data);
+    source.addEventListener("freshet.gap", ({ data }) => gaps.push(data));
+    source.onerror = () => source.readyState === EventSource.CLOSED && gaps.push("closed");
+  }
 }
 </script>`
 
@@ -84,17 +102,20 @@ func TestCDNInBrowser(t *testing.T) {
 	cautious := startBehindCache(t, "mirror.of="+first.url+","+others[0].url).URL("plain")
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, cdnPage) }))
 	defer site.Close()
-	open := startBrowser(t)
-	tabs := map[string]browserTab{}
-	view := func(name, cache, by string) {
-		tabs[name+" by "+by] = open(site.URL + "/?" + url.Values{"cache": {cache}, "by": {by}}.Encode())
-	}
+	obeysVary := map[caches.Kind]func() string{}
 	for _, kind := range cacheKinds {
-		cache := startCache(t, kind, "", first.url, mirror)
-		view(string(kind), cache, "script")
-		view(string(kind), cache, "EventSource")
+		obeysVary[kind] = startCache(t, kind, "", first.url, mirror)
 	}
-	view("a cache that ignores Vary", startCache(t, caches.Varnish, ignoreVary, cautious), "script")
+	ignoresVary := startCache(t, caches.Varnish, ignoreVary, cautious)
+	open := startBrowser(t)
+	viewers := url.Values{}
+	view := func(name, cache, by string) { viewers.Set(name+" by "+by, by+" "+cache) }
+	for kind, await := range obeysVary {
+		view(string(kind), await(), "script")
+		view(string(kind), await(), "EventSource")
+	}
+	view("a cache that ignores Vary", ignoresVary(), "script")
+	tab := open(site.URL + "/?" + viewers.Encode())
 
 	// publish has each side publish for longer than two segments, and returns the number of all events.
 	total := 0
@@ -112,9 +133,9 @@ func TestCDNInBrowser(t *testing.T) {
 	wantEvents := func(n int) {
 		t.Helper()
 		want := fmt.Sprintf("[%d,%[1]d,[]]", n)
-		for name, tab := range tabs {
+		for name := range viewers {
 			eventually(t, fmt.Sprintf("the page behind %s reports %s", name, want), func() (string, bool) {
-				got := tab.evaluate(`window.report?.() ?? "nothing"`)
+				got := tab.evaluate(fmt.Sprintf(`window.report?.(%q) ?? "nothing"`, name))
 				return got, got == want
 			})
 		}
@@ -141,7 +162,7 @@ func TestCDNCollapses(t *testing.T) {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			relay := startBehindCache(t, "cdn.vary=true", "cors.origins="+cdnSite)
-			cache := startCache(t, kind, "", relay.URL("plain"))
+			cache := startCache(t, kind, "", relay.URL("plain"))()
 			const keys, viewers = 200, 40
 			for key := range keys {
 				exchange{Method: "POST", Path: fmt.Sprint("/events/match?key=", key), Body: strings.Repeat("x", 200), Status: http.StatusCreated}.check(t, relay.URL("plain"))
