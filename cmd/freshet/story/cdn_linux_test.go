@@ -191,6 +191,26 @@ func TestCDNCollapses(t *testing.T) {
 	}
 }
 
+// A relay responds 503 to a client that is over a limit. That must not take it out of service for others.
+func TestCDNOutlastsRefusal(t *testing.T) {
+	t.Parallel()
+	relay := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/events/refused" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer relay.Close()
+	for _, kind := range []caches.Kind{caches.TrafficServer, caches.Nginx} { // Varnish goes by its probe alone
+		cache := startCache(t, kind, "", relay.URL)()
+		for range 3 { // once for each address
+			fetchAsPage(t, cache+"/events/refused?segment=1s", "Accept", "*/*")
+		}
+		if response, _ := fetchAsPage(t, cache+"/events/other?segment=1s", "Accept", "*/*"); response.StatusCode != http.StatusOK {
+			t.Errorf("%s responds %s to the next client", kind, response.Status)
+		}
+	}
+}
+
 const cdnSite = "https://site.example"
 
 // fetchAsPage requests a segment as an EventSource of cdnSite does. header has names and values that
