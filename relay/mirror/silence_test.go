@@ -163,3 +163,17 @@ func TestSilenceEndsBetweenSegments(t *testing.T) {
 		expectParts(t, o.watch("t?segment=10s&last_event_id="+id, "")(), sourceUp, "data: 2")
 	})
 }
+
+func TestSilenceBeginsAtAnEventThatNobodyWatched(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sites := chain(t, ringbuf.Rule{EventTimeout: time.Second})
+		for range 3 {
+			since := time.Now().UTC().Format(time.RFC3339)
+			sites[0].change("POST", "t?key=a", "1")
+			time.Sleep(2 * time.Second)
+			for _, s := range sites {
+				s.expect("t?from=oldest", "", 200, sourceDown+`,"since":"`+since)
+			}
+		}
+	})
+}

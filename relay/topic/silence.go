@@ -97,14 +97,14 @@ func (t *topic) updateSilence(now time.Time) (changed bool) {
 		s.timer.Reset(left)
 	}
 	status := sourceStatus{down: applies && left <= 0, since: now}
-	if status.down == s.current().isDown() {
-		return false
-	}
 	if status.down {
 		status.since = last
 	}
-	s.status.Store(&status)
-	return true
+	changed = status.down != s.current().isDown()
+	if changed || status.down { // an event may have come and gone while nobody watched
+		s.status.Store(&status)
+	}
+	return changed
 }
 
 // leaveSilence is called after the last subscriber. An outage is remembered, so that the next
