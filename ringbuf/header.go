@@ -20,6 +20,7 @@ type Header struct {
 	Restated  int       // with Completes: how many consecutive events, this one last, restate all keys
 	Reason    GapReason // of a gap; it stands in the event's data
 	GapKey    *string   // see Gap.Key
+	Partial   bool      // see Gap.Partial
 }
 
 // An Op is what an event does to its key.
@@ -67,7 +68,8 @@ func CutHeader(body []byte) (h Header, data []byte) {
 		h.Op = OpSet
 	case hasPrefix(h.Type, controlPrefix):
 		if h.Op = OpControl; string(h.Type) == gapType {
-			h.Reason, h.GapKey = gapIn(data)
+			gap := gapIn(data)
+			h.Reason, h.GapKey, h.Partial = gap.Reason, gap.Key, gap.Partial
 		}
 	}
 	switch {
@@ -208,6 +210,8 @@ type Gap struct {
 
 	// Key limits GapOrigin to one key's value, or if it is empty to none. nil = any value may be outdated.
 	Key *string `json:"key,omitempty"`
+	// Partial says that whole keys may be missing. In a log, such a gap makes the state partial.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // A GapReason says why events are missing.
@@ -229,10 +233,10 @@ func (g Gap) JSON() []byte {
 // Body returns the gap as an event of a log.
 func (g Gap) Body() []byte { return controlBody(gapType, g.JSON()) }
 
-// gapIn returns the reason and the key in the data line of a gap, as far as it has them.
-func gapIn(lines []byte) (GapReason, *string) {
+// gapIn returns the gap in a data line, as far as that has its fields.
+func gapIn(lines []byte) Gap {
 	var g Gap
 	data, _ := cutField(lines, dataPrefix)
 	_ = json.Unmarshal(data, &g) // after an error the reason is empty
-	return g.Reason, g.Key
+	return g
 }

@@ -106,7 +106,7 @@ func (r *Ring) index(body []byte, seq uint64, size int) {
 	}
 	s.add(&h, seq, size, r.limits.Keys > 0)
 	s.limitValues(&r.limits)
-	if h.Op != OpControl && r.limits.Keys > 0 && !r.hasKeys.Load() {
+	if (h.Op != OpControl || h.Partial) && r.limits.Keys > 0 && !r.hasKeys.Load() {
 		r.hasKeys.Store(true)
 	}
 }
@@ -139,9 +139,10 @@ func (s *state) add(h *Header, seq uint64, size int, current bool) {
 		s.addGap(h.GapKey, seq)
 	}
 	if h.Op == OpControl {
-		if next.record, current = &s.control, false; s.snapshot {
+		next.record, current = &s.control, false
+		if s.snapshot || h.Partial { // after a snapshot, each skipped event would have been a value
 			s.cause = LostElsewhere
-			raise(&s.lostBefore, seq+1) // the origin has skipped events that follow the snapshot
+			raise(&s.lostBefore, seq+1)
 		}
 	} else if len(h.Key) > 0 {
 		next.record = s.record(h.Key)

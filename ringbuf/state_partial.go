@@ -1,7 +1,7 @@
 package ringbuf
 
-// Partial reports whether the state has lost values, through Limits, DropState, Trim or
-// MarkPartial. MarkSnapshot, MarkComplete and Erase clear the mark.
+// Partial reports whether the state has lost values, through Limits, DropState, Trim, Gap.Partial
+// or MarkPartial. MarkSnapshot, MarkComplete and Erase clear the mark.
 func (r *Ring) Partial() bool {
 	_, partial := r.LostUpTo()
 	return partial

@@ -201,6 +201,7 @@ components:
         oldest_id: {type: string}
         reason: {type: string, enum: [unknown, evicted, lapped, origin]}
         key: {type: string, description: "In a view's list, the only key that may be out of date"}
+        partial: {type: boolean, description: "In a view's output, whole keys may be missing"}
     Source:
       type: object
       properties:

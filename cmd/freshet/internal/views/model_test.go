@@ -184,9 +184,6 @@ func (m *model) addKind(added bool) {
 		return
 	}
 	k := m.unused[m.random.IntN(len(m.unused))]
-	if k.Topic == "scores" && k.reads.added { // that view has skipped patches, which nobody needed then
-		return
-	}
 	for _, k := range []*kind{k.reads, k} {
 		if i := slices.Index(m.unused, k); i >= 0 {
 			k.added = added
@@ -300,7 +297,7 @@ func (m *model) lose(s *modelSource, byGap bool) {
 	if byGap {
 		bodies[0], s.events = originGap(s.name), s.events[:len(s.events)-1]
 	}
-	if !existed { // a view can tell that a new key lacks a patch only within the loss's backlog
+	if !existed && byGap { // a gap names no key, so a view can tell that a new one lacks a patch only within its backlog
 		bodies = append(bodies, m.change(s, key, false))
 	}
 	s.lost[key] = true
@@ -368,7 +365,8 @@ func (m *model) checkValues(k *kind, s *modelSource, repaired bool) {
 		got, marked := m.valueOf(topic, outputKey)
 		// Keys that are not a source's name stay in a topic with several sources, and stay marked.
 		mayStay := k.Topic == "wide" || k.Prefix == "named/"
-		mayLack := s.lost[key] || s.isSmall() || m.restored
+		hasOneSource := outputKey == key
+		mayLack := s.lost[key] || s.isSmall() && !hasOneSource || m.restored
 		switch {
 		case repaired && len(s.events) > 0 && (want != "" || !mayStay):
 			if got != want || marked && !mayStay {

@@ -110,7 +110,7 @@ func (r *reader) place(body []byte, all layout) {
 	r.placed = true
 	rec, ok := parseRecord(body)
 	if !ok {
-		r.start(all.programsOf(r.rules, r.topic))
+		r.start(all)
 		return
 	}
 	if cursor, known := r.log.Ring.Locate(rec.at.String()); known {
@@ -160,6 +160,17 @@ func (r *reader) ownGap(series string, at ringbuf.Cursor) input {
 		key:    r.publishKey(series + " " + r.log.Ring.Before(at).String()),
 		number: 1,
 	}
+}
+
+// markGap returns the gap that follows the state of a marked source, of which the view has read the
+// events up to seen. The source may have lost keys that only later ones had.
+func (r *reader) markGap(series string, at, seen ringbuf.Cursor) input {
+	gap := r.ownGap(series, at)
+	lostUpTo, partial := r.log.Ring.LostUpTo()
+	if partial && lostUpTo >= seen.Seq() {
+		gap.Body = partialBody(r.topic)
+	}
+	return gap
 }
 
 // stateAt returns the values as of a place, as far as the log has them, and the removals after since.

@@ -3,6 +3,7 @@ package views
 import (
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"freshet/ringbuf"
@@ -16,7 +17,7 @@ const (
 
 // A record is what a successor needs to continue a source. It is an event of the source's cursor log:
 //
-//	event: backlog=1766730000000&damaged=1&ending=1&key-lost=1&strays=1
+//	event: backlog=1766730000000&damaged=1&ending=1&failed=e8b7be43.71beeff9&key-lost=1&skipped=1&strays=1
 //	key: VIEW
 //	data: POSITION
 //
@@ -38,6 +39,16 @@ func (rec record) body(view string) []byte {
 	if rec.losses.damaged {
 		fields.Set("damaged", "1")
 	}
+	if len(rec.losses.failed) > 0 {
+		var sums []string
+		for _, sum := range rec.losses.failed {
+			sums = append(sums, strconv.FormatUint(uint64(sum), 16))
+		}
+		fields.Set("failed", strings.Join(sums, "."))
+	}
+	if rec.losses.skipped {
+		fields.Set("skipped", "1")
+	}
 	if rec.losses.keyLost {
 		fields.Set("key-lost", "1")
 	}
@@ -55,6 +66,12 @@ func parseRecord(body []byte) (rec record, ok bool) {
 	}
 	fields, _ := url.ParseQuery(string(ringbuf.HeaderOf(body).Type)) // it keeps the valid ones
 	rec = record{at: at, losses: losses{keyLost: fields.Has("key-lost"), strays: fields.Has("strays"), damaged: fields.Has("damaged")}}
+	rec.losses.skipped = fields.Has("skipped")
+	for text := range strings.SplitSeq(fields.Get("failed"), ".") {
+		if sum, err := strconv.ParseUint(text, 16, 32); err == nil {
+			rec.losses.failed = append(rec.losses.failed, uint32(sum))
+		}
+	}
 	if n, err := strconv.ParseUint(fields.Get("ending"), 10, 8); err == nil {
 		rec.ending = min(ending(n), erased)
 	}

@@ -25,7 +25,7 @@ func TestRecordOfRelease030(t *testing.T) {
 		if got := (record{at: at}).body("a/* -> b/*"); string(got) != body {
 			r.t.Errorf("a record without losses is %q", got)
 		}
-		full := record{at, losses{time.Now(), true, true, true}, ended}.body("view")
+		full := record{at, losses{time.Now(), true, true, true, []uint32{1, 2}, true}, ended}.body("view")
 		if key, _ := ringbuf.KeyOf(full); string(key) != "view" || string(ringbuf.DataOf(full)) != at.String() {
 			r.t.Errorf("a record with losses is %q", full)
 		}
@@ -34,7 +34,7 @@ func TestRecordOfRelease030(t *testing.T) {
 
 func FuzzParseRecord(f *testing.F) {
 	f.Add([]byte("key: view\ndata: 7q0tfgyiig36-9\n"))
-	f.Add([]byte("event: backlog=1766730000000&key-lost=1&strays=1&later=%\nkey: view\ndata: 7q0tfgyiig36-9\n"))
+	f.Add([]byte("event: backlog=1766730000000&failed=e8b7be43.x&key-lost=1&skipped=1&strays=1&later=%\nkey: view\ndata: 7q0tfgyiig36-9\n"))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		rec, ok := parseRecord(body)
 		if !ok {

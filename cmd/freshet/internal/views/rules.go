@@ -108,6 +108,11 @@ func (l layout) programsOf(r *rules, source string) (programs []writer) {
 	return programs
 }
 
+// copiersOf returns the views without a program that write to a topic.
+func (l layout) copiersOf(topic string) []writer {
+	return slices.DeleteFunc(l.writersOf(topic), func(w writer) bool { return w.program != nil })
+}
+
 // isDefaultOutput reports whether a topic is the default output of some source.
 func (l layout) isDefaultOutput(topic string) bool {
 	return slices.ContainsFunc(l, func(r *rules) bool {

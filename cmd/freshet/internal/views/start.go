@@ -10,6 +10,9 @@ import (
 // a key. So the program first runs over the retained events, without output; for a view without one,
 // the programs that read its output do. If the state alone would leave an output with other values, the
 // view begins with the oldest event instead.
+//
+// A view without a program may have begun with the state when nothing needed more. Its record says so,
+// and a later view that finds patches in its output treats the earlier ones as evicted.
 
 // A place is a key of an output topic.
 type place struct{ topic, key string }
@@ -27,12 +30,16 @@ type trial struct {
 }
 
 // start places a reader whose source has no record.
-func (r *reader) start(programs []writer) {
-	ring := r.log.Ring
+func (r *reader) start(all layout) {
+	ring, programs := r.log.Ring, all.programsOf(r.rules, r.topic)
 	at := ring.Since(r.began.Add(-r.Delay))
 	created := int64(ring.Before(ringbuf.CursorAfter(1)).Epoch >> ringbuf.RandomBits)
 	if at.Seq() == 0 || at == ring.Oldest() && created >= r.began.Unix() {
-		return // the view is older than the topic, and is owed all events
+		// The view is owed all events. But a copy that is older than the view may have skipped some.
+		if created > r.began.Unix() || len(all.copiersOf(r.topic)) == 0 {
+			return
+		}
+		at = ringbuf.Cursor{}
 	}
 	r.startAt(at, false)
 	if len(programs) == 0 {
@@ -49,16 +56,18 @@ func (r *reader) start(programs []writer) {
 	r.trial.events = inOrder(state, retained(ring, ringbuf.CursorAfter(r.log.Head)))
 }
 
-// startAt begins with the state as of a place. merges says that a program outputs patches.
-func (r *reader) startAt(at ringbuf.Cursor, merges bool) {
+// startAt begins with the state as of a place. lacksPatches says that a program outputs patches, and
+// earlier ones are gone.
+func (r *reader) startAt(at ringbuf.Cursor, lacksPatches bool) {
 	ring := r.log.Ring
 	r.progress = progress{cursor: at, wholeAfter: at.Seq()}
-	if at.Seq() == 0 {
+	if at.Seq() == 0 && !lacksPatches {
 		return
 	}
 	r.queue = r.stateAt(at, at)
+	r.losses.skipped = uint64(len(r.queue)) < at.Seq()
 	r.losses.keyLost = r.isList() && ring.MissedUnkeyed(ringbuf.Cursor{})
-	if merges { // any key may lack its first patches, so the gap follows all retained ones
+	if lacksPatches { // any key may lack its first patches, so the gap follows all retained ones
 		r.cursor = ringbuf.CursorAfter(r.log.Head)
 		for _, e := range retained(ring, r.cursor) {
 			if e.At.Seq > at.Seq() {
@@ -66,12 +75,12 @@ func (r *reader) startAt(at ringbuf.Cursor, merges bool) {
 			}
 		}
 	}
-	if merges || isMarked(ring) {
-		r.queue = append(r.queue, r.ownGap("gap", at))
+	if lacksPatches || isMarked(ring) {
+		r.queue = append(r.queue, r.markGap("gap", at, ringbuf.Cursor{}))
 	}
 }
 
-// try continues the trial, and reports whether it is over. The step then has the reader's new place.
+// try continues the trial, and reports whether it is over.
 func (s *step) try() bool {
 	r, t := s.reader, s.trial
 	for len(t.events) > 0 && !t.merges {
@@ -88,12 +97,55 @@ func (s *step) try() bool {
 			t.note(items, t.inState[e.At.Seq] || e.At.Seq > r.cursor.Seq())
 		}
 	}
+	return true
+}
+
+// endTrial gives the reader and the step the place that the trial has found.
+func (s *step) endTrial() *need {
+	r, t := s.reader, s.trial
+	oldest := r.log.Ring.Oldest()
+	lacksPatches := t.merges && oldest.Seq() > 0
+	if t.merges && !lacksPatches {
+		var need *need
+		lacksPatches, need = s.round.hasSkipped(s.topic)
+		if need != nil {
+			return need
+		}
+	}
 	r.trial = nil
 	if t.merges || len(t.skipped) > 0 {
-		r.startAt(r.log.Ring.Oldest(), t.merges)
+		r.startAt(oldest, lacksPatches)
 	}
 	s.progress = r.progress
-	return true
+	return nil
+}
+
+// hasSkipped reports whether a topic is a copy that lacks events from before its beginning.
+func (r *round) hasSkipped(topic string) (bool, *need) {
+	for _, w := range r.layout.copiersOf(topic) {
+		sources := []string{w.sources}
+		if w.isList() {
+			var listed bool
+			sources, listed = r.listings[w.sources]
+			if !listed {
+				return false, &need{sources: w.sources}
+			}
+		}
+		for _, source := range sources {
+			cursors := r.cursors[source]
+			if cursors == nil {
+				return false, &need{cursors: source}
+			}
+			e, _ := cursors.Newest(w.name)
+			if rec, _ := parseRecord(e.Body); rec.losses.skipped {
+				return true, nil
+			}
+			if skipped, need := r.hasSkipped(source); skipped || need != nil {
+				return skipped, need
+			}
+		}
+	}
+	return false, nil
 }
 
 // note takes the items of an event. passes says that a start from the state passes that event on.

@@ -35,6 +35,7 @@ type round struct {
 	bySource map[string]bool          // by list: whether all its keys are names of its sources
 	yields   map[writer]*yield        // by view and source: those that an audit has needed
 	audited  map[string]bool          // the outputs that a step has compared with all their sources
+	cursors  map[string]*ringbuf.Ring // by source: the cursor logs that a trial has needed
 }
 
 func (r *round) mustYield() bool { return r.stopping() || r.overdue() }
@@ -44,6 +45,7 @@ type need struct {
 	rings   []string // topics, for round.rings
 	sources string   // a pattern, for round.listings
 	reach   bool     // the listing of round.reach
+	cursors string   // a source, for round.cursors
 }
 
 // needRings returns the need for those of the topics that the round lacks, or nil.
@@ -138,6 +140,11 @@ func (s *step) advance() *need {
 		if s.trial != nil && !s.try() {
 			s.due = s.now
 			return nil
+		}
+		if s.trial != nil {
+			if need := s.endTrial(); need != nil {
+				return need
+			}
 		}
 		// A repair compares the outputs as they are committed, so it takes steps of its own.
 		if s.repair.isDue() {
@@ -276,7 +283,10 @@ func (s *step) skipEvicted(oldest ringbuf.Cursor) bool {
 	s.report(reasonRetention, errRetention)
 	s.queue = append([]input{s.ownGap("gap", oldest)}, s.stateAt(oldest, s.cursor)...)
 	if isMarked(s.log.Ring) { // the gap that says so may be among the evicted events
-		s.queue = append(s.queue, s.ownGap("marked", oldest))
+		s.queue = append(s.queue, s.markGap("marked", oldest, s.cursor))
+	}
+	if !s.log.Ring.Partial() && !s.isList() { // so may a repair
+		s.repair.auditAt = s.log.Head
 	}
 	s.cursor, s.wholeAfter, s.lastEviction = oldest, oldest.Seq(), s.now
 	return true

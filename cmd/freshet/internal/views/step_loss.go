@@ -1,6 +1,7 @@
 package views
 
 import (
+	"hash/crc32"
 	"maps"
 	"slices"
 	"time"
@@ -23,6 +24,7 @@ import (
 const (
 	backlogTime = time.Second // events that were committed so soon after a loss are its backlog
 	listingAge  = time.Second // for so long, the index is not asked again
+	maxFailed   = 256         // keys of a source whose loss is remembered
 )
 
 // losses is what a reader knows about the reach of its losses. It is recorded with the cursor.
@@ -37,6 +39,31 @@ type losses struct {
 	strays bool
 	// damaged says that the source's log has lost events, as at a restore, and was not restated since.
 	damaged bool
+	// failed has the checksums of the source's keys on which the program has failed, and which have had no
+	// item since; the oldest first. Copies of progress share it, so it is never changed in place.
+	failed []uint32
+	// skipped says that the view began with the source's state, and left out earlier events.
+	skipped bool
+}
+
+// fail notes that an event of the source's key is lost. The key can be empty.
+func (l *losses) fail(key []byte) {
+	if len(key) > 0 && !l.hasFailed(key) {
+		kept := l.failed[max(0, len(l.failed)+1-maxFailed):]
+		l.failed = append(slices.Clone(kept), crc32.ChecksumIEEE(key))
+	}
+}
+
+func (l *losses) hasFailed(key []byte) bool {
+	return len(l.failed) > 0 && len(key) > 0 && slices.Contains(l.failed, crc32.ChecksumIEEE(key))
+}
+
+// clear notes that the source's key has reached the output, which now has any mark that it needs.
+func (l *losses) clear(key []byte) {
+	if l.hasFailed(key) {
+		i := slices.Index(l.failed, crc32.ChecksumIEEE(key))
+		l.failed = slices.Concat(l.failed[:i], l.failed[i+1:])
+	}
 }
 
 // reach is what a view knows about its outputs at this relay.
@@ -87,8 +114,17 @@ func gapBody(topic string, key *string) []byte {
 	return ringbuf.Gap{Topic: topic, Reason: ringbuf.GapOrigin, Key: key}.Body()
 }
 
+// partialBody is a gap after which whole keys may be missing. Only a repair clears its mark.
+func partialBody(topic string) []byte {
+	return ringbuf.Gap{Topic: topic, Reason: ringbuf.GapOrigin, Partial: true}.Body()
+}
+
 func (s *step) emitGap(topic string, item uint64, key *string) {
 	s.emit(sse.LogName(topic), item, gapBody(topic, key))
+	s.noteGap(topic, key)
+}
+
+func (s *step) noteGap(topic string, key *string) {
 	if s.program != nil {
 		s.target(topic).gapped = true
 	}
@@ -97,10 +133,10 @@ func (s *step) emitGap(topic string, item uint64, key *string) {
 	}
 }
 
-// writeLoss appends a gap for each output that the current input may concern. key is the one that the
-// source's gap names, if any.
-func (s *step) writeLoss(key *string) *need {
-	topics := []string{s.output}
+// writeLoss appends a gap for each output that the current input may concern. That is a gap, or an
+// event on which the program has failed.
+func (s *step) writeLoss(h *ringbuf.Header) *need {
+	topics, key := []string{s.output}, h.GapKey
 	switch {
 	case s.mayName():
 		if s.round.reach.named == nil {
@@ -124,8 +160,19 @@ func (s *step) writeLoss(key *string) *need {
 			return !s.writesAlone(topic) && isMarked(s.round.rings[topic])
 		})
 	}
+	// An output lacks the keys that its source has lost unseen. One with further sources is not made partial
+	// for that: it would stay so until all of those are repaired, though they have lost nothing.
+	lacksKeys := h.Partial || h.Reason == ringbuf.GapUnknown && s.log.Ring.Partial()
 	for _, topic := range topics {
-		s.emitGap(topic, 0, key)
+		if lacksKeys && topic == s.output && !s.isList() && s.writesAlone(topic) {
+			s.emit(s.outputLog, 0, partialBody(topic))
+			s.noteGap(topic, nil)
+		} else {
+			s.emitGap(topic, 0, key)
+		}
+	}
+	if h.Op == ringbuf.OpSet {
+		s.losses.fail(h.Key)
 	}
 	lostAt := s.current.Commit
 	if lostAt.IsZero() { // the gap is the view's own, and the whole log is behind it
@@ -134,7 +181,7 @@ func (s *step) writeLoss(key *string) *need {
 	if s.program != nil {
 		s.losses.backlogUntil, s.losses.keyLost = lostAt.Add(backlogTime), s.isList()
 	}
-	if ringbuf.HeaderOf(s.current.Body).Reason == ringbuf.GapUnknown {
+	if h.Reason == ringbuf.GapUnknown {
 		s.losses.damaged = true
 	}
 	s.repair.interrupt()
@@ -235,5 +282,5 @@ func (s *step) mayHaveMissed(output *ringbuf.Ring, key string) bool {
 	sourceKey, _ := ringbuf.KeyOf(s.current.Body)
 	sawAll := source.LossCause() != ringbuf.LostElsewhere && s.wholeAfter == 0 && !s.losses.damaged
 	lacksEvents := len(sourceKey) > 0 && source.Partial() && !sawAll
-	return lacksEvents || s.inBacklog() || output.Outdated(nil)
+	return lacksEvents || s.losses.hasFailed(sourceKey) || s.inBacklog() || output.Outdated(nil)
 }

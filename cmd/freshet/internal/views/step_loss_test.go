@@ -130,3 +130,93 @@ func TestWithheldPatchStaysWithheldAtARestart(t *testing.T) {
 		r.want("w/p/x", `k={"a":1}`, "gap", `l={"whole":true}`, `k={"whole":true}`)
 	})
 }
+
+func TestOutputLacksTheKeysThatItsSourceLostUnseen(t *testing.T) {
+	const views = `[{match: few/*, prefix: b/, delay: 2s}, {match: b/*, prefix: c/, every: 1s},
+		{match: c/*, prefix: d/, transform: '{key: $key, data: ., remove: $remove}'}]`
+	for name, initial := range map[string]string{"evicted": views, "added": "[]"} {
+		t.Run(name+"BeforeRestart", func(t *testing.T) {
+			play(t, initial, func(r *rig) {
+				want := func(partial bool) {
+					t.Helper()
+					r.pass(time.Minute)
+					for _, topic := range []string{"b/few/x", "c/b/few/x", "d/c/b/few/x"} {
+						r.wantState(topic, 2, partial)
+					}
+				}
+				r.post("few/x", "lost=1")
+				for range 8 {
+					r.post("few/x", "a=1", "b=1")
+				}
+				r.pass(time.Minute)
+				r.reload(views)
+				r.config = load(r.t, views)
+				r.pass(time.Minute)
+				r.post("few/x", "a=2", "b=2")
+				want(true)
+				r.stop()
+				r.start()
+				want(true)
+				if w := r.request("POST", "?snapshot=true", `[{"topic":"few/x","key":"a","data":3},{"topic":"few/x","key":"b","data":3}]`); w.Code != 201 {
+					r.t.Fatal(w.Body)
+				}
+				want(false)
+			})
+		})
+	}
+}
+
+func TestOutputIsCompleteAfterARepairThatWasEvicted(t *testing.T) {
+	play(t, "[{match: few/*, prefix: b/, delay: 2s}]", func(r *rig) {
+		flood := func() {
+			for range 8 {
+				r.post("few/x", "a=1", "b=1")
+			}
+			r.pass(time.Minute)
+		}
+		r.post("few/x", "lost=1")
+		flood()
+		r.wantState("b/few/x", 2, true)
+		if w := r.request("POST", "?snapshot=true", `[{"topic":"few/x","key":"a","data":3}]`); w.Code != 201 {
+			r.t.Fatal(w.Body)
+		}
+		flood()
+		r.wantState("b/few/x", 2, false)
+	})
+}
+
+func TestLostFirstPatchIsMarkedLongAfterARestart(t *testing.T) {
+	play(t, `[{match: a, topic: b, transform: '{key: $key, data: map_values(.), remove: $remove, merge: true}'}]`, func(r *rig) {
+		r.post("a", "k=no object", "gone=no object", "-gone={}")
+		r.pass(time.Minute)
+		r.stop()
+		r.start()
+		r.post("a", `other={"a":1}`, `gone={"a":1}`)
+		r.wantState("b", 2, false)
+		r.post("a", `k={"b":1}`)
+		r.wantState("b", 3, true)
+		r.post("a", "-k={}", `k={"c":1}`)
+		r.wantState("b", 3, false)
+	})
+}
+
+func TestMergeBehindACopyThatSkippedPatches(t *testing.T) {
+	const copies = "[{match: a/*, prefix: b/}, {match: b/*, prefix: c/}, {match: a/*, topic: all}"
+	const merge = `transform: '{key: $key, data: ., merge: true}'}`
+	play(t, "[]", func(r *rig) {
+		r.post("a/cut", `k={"a":1}`, `k={"b":1}`)
+		r.post("a/whole", `l={"a":1}`)
+		r.pass(time.Minute)
+		r.reload(copies + "]")
+		r.post("a/whole", `l={"b":1}`)
+		r.pass(time.Minute)
+		r.reload(copies + ", {match: c/*, prefix: d/, " + merge + ", {match: b/*, prefix: late/, delay: 1h, " + merge +
+			", {match: all, topic: merged, " + merge + "]")
+		r.pass(time.Hour)
+		for _, prefix := range []string{"d/c/b/", "late/b/"} {
+			r.want(prefix+"a/cut", `k={"b":1}`, "gap")
+			r.want(prefix+"a/whole", `l={"a":1}`, `l={"a":1,"b":1}`)
+		}
+		r.wantState("merged", 2, true)
+	})
+}

@@ -28,6 +28,9 @@ type repair struct {
 	commit time.Time
 	// restatesUntil is the commit time before which events belong to a restatement; zero = there is none.
 	restatesUntil time.Time
+	// auditAt is the event after which the outputs have all values of a source that was complete when the
+	// view skipped evicted events; 0 = none.
+	auditAt uint64
 }
 
 type repairStage uint8
@@ -56,7 +59,7 @@ func (s *step) noteRepair(h *ringbuf.Header) {
 	r, commit := &s.repair, s.current.Commit
 	if h.Op == ringbuf.OpControl && string(h.Type) == sse.TypeState {
 		r.restatesUntil = commit.Add(restateTime)
-		s.losses.damaged = false
+		s.losses.damaged, s.losses.failed = false, nil
 	}
 	replacesOutput := h.Mark == ringbuf.Replaces && s.copies() // the mark itself passes
 	switch {
@@ -64,6 +67,8 @@ func (s *step) noteRepair(h *ringbuf.Header) {
 		r.stage, r.commit = repairPrunes, commit
 	case r.stage == repairWaits && h.Op == ringbuf.OpRemove:
 		r.stage = repairAudits
+	case r.auditAt > 0 && s.current.At.Seq >= r.auditAt && !r.isDue():
+		r.stage, r.commit, r.auditAt = repairAudits, commit, 0
 	}
 	if h.Mark == ringbuf.Completes {
 		r.restatesUntil = time.Time{}

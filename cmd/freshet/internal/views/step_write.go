@@ -26,12 +26,12 @@ func (s *step) write() (written bool, _ *need) {
 		}
 	case h.Op == ringbuf.OpControl && h.Mark == ringbuf.Completes: // no loss: see completeBody
 	case h.Op == ringbuf.OpControl:
-		need := s.writeLoss(h.GapKey)
+		need := s.writeLoss(&h)
 		return need == nil, need
 	case s.program == nil:
 		s.writeCopy(h, data)
 	default:
-		if written, need := s.writeItems(); !written {
+		if written, need := s.writeItems(h); !written {
 			return false, need
 		}
 	}
@@ -68,7 +68,7 @@ func (s *step) writeCopy(h ringbuf.Header, data []byte) {
 }
 
 // writeItems is write for an event that the program transforms. If that fails, the event is a loss.
-func (s *step) writeItems() (written bool, _ *need) {
+func (s *step) writeItems(h ringbuf.Header) (written bool, _ *need) {
 	c := &s.current
 	if !c.ran {
 		c.items, c.err = s.run(s.round.runner, c.items[:0], s.topic, c.Body)
@@ -87,12 +87,15 @@ func (s *step) writeItems() (written bool, _ *need) {
 		first := len(s.round.batch)
 		c.err = s.emitItems()
 		if c.err == nil {
+			if len(c.items) > 0 || h.Op == ringbuf.OpRemove {
+				s.losses.clear(h.Key)
+			}
 			return true, nil
 		}
 		s.round.batch = s.round.batch[:first]
 		c.tainted = true
 	}
-	if need := s.writeLoss(nil); need != nil {
+	if need := s.writeLoss(&h); need != nil {
 		return false, need
 	}
 	s.report(reasonTransform, c.err)

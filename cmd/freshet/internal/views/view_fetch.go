@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"freshet/cluster/agree"
 	"freshet/cmd/freshet/internal/topicindex"
 	"freshet/origin/sse"
 	"freshet/ringbuf"
@@ -32,6 +33,15 @@ func (v *view) fetch(ctx context.Context, n *need) error {
 		topics, err := v.list(ctx, topicindex.Query{Prefix: strings.TrimSuffix(n.sources, "*")})
 		if err == nil {
 			put(&in.listings, n.sources, slices.DeleteFunc(topics, func(topic string) bool { return !sse.Matches(n.sources, topic) }))
+		}
+		return err
+	}
+	if n.cursors != "" {
+		log := agree.CursorLog + sse.LogName(n.cursors)
+		v.holds = append(v.holds, v.all.node.Hold(log))
+		ring, err := v.await(ctx, log)
+		if err == nil {
+			put(&in.cursors, n.cursors, ring)
 		}
 		return err
 	}
