@@ -331,6 +331,7 @@ func (s *step) arrange() {
 		h := ringbuf.HeaderOf(outputs[i].Entry.Body)
 		if len(h.Key) > 0 && h.Mark != ringbuf.Replaces { // that is about all keys
 			name = append(append(append(name, outputs[i].Log...), 0), h.Key...)
+			name = append(append(name, '\n'), s.seriesOf(outputs, i)...)
 		}
 		newest.Add(name, i)
 	}
@@ -340,4 +341,18 @@ func (s *step) arrange() {
 	}
 	clear(outputs[len(kept):])
 	s.round.batch = s.round.batch[:s.first+len(kept)]
+}
+
+// seriesOf returns the publish key within which an output is conflated. With a program, a successor may
+// end its step earlier than this one. The output's owner drops what it then repeats only if each series
+// has committed its last number, so the events of a later epoch replace none of an earlier one.
+func (s *step) seriesOf(outputs []ringbuf.Submission, i int) string {
+	isEnd := s.ending != s.reader.ending && i == len(outputs)-1
+	switch {
+	case s.program == nil:
+		return ""
+	case isEnd:
+		return s.current.key
+	}
+	return outputs[i].Key
 }

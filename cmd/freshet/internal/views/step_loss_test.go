@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"freshet/cluster/agree"
+	"freshet/ringbuf"
 )
 
 const naming = `[{match: p/*, prefix: m/, transform: '{topic: "m/\(.id // $topic)", key: "k", data: (.patch | map_values(.)), merge: true, end: (.end == true)}'}]`
@@ -218,5 +221,30 @@ func TestMergeBehindACopyThatSkippedPatches(t *testing.T) {
 			r.want(prefix+"a/whole", `l={"a":1}`, `l={"a":1,"b":1}`)
 		}
 		r.wantState("merged", 2, true)
+	})
+}
+
+// The successor withholds the first patch, and so ends its step before the event that conflation kept.
+func TestConflatedRemovalIsNotRepeatedAtARestart(t *testing.T) {
+	const views = `[{match: a, topic: b, every: 1s, transform: '{key: $key, data: ., remove: $remove, merge: true}'}]`
+	play(t, "[]", func(r *rig) {
+		r.post("a", `k={"a":1}`, "-k={}")
+		r.stop()
+		r.start()
+		r.post("a", `k={"b":1}`, "gap")
+		r.pass(time.Second)
+		r.reload(views)
+		before := r.log("b")
+
+		r.reload("[]") // as after a crash, the record is at the beginning
+		in, err := r.node.Inspect(r.t.Context(), "a")
+		r.must(err)
+		old := record{at: in.Ring.Before(ringbuf.Cursor{})}.body("a -> b")
+		_, _, _, err = r.node.Commit(r.t.Context(), agree.CursorLog+"a", "", 0, []ringbuf.Entry{{Body: old}})
+		r.must(err)
+		r.reload(views)
+		r.pass(time.Minute)
+		r.want("b", before...)
+		r.wantState("b", 1, true)
 	})
 }
