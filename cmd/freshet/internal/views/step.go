@@ -29,6 +29,8 @@ type round struct {
 	stopping, overdue func() bool
 
 	batch []ringbuf.Submission
+	// gapped has the topics for which batch has a gap that concerns all keys. Their rings lack it.
+	gapped map[string]bool
 
 	rings    map[string]*ringbuf.Ring // by topic: those that a step has needed, with all that the view has committed
 	listings map[string][]string      // by pattern: the sources that a step has needed

@@ -129,6 +129,7 @@ func (s *step) noteGap(topic string, key *string) {
 		s.target(topic).gapped = true
 	}
 	if key == nil {
+		put(&s.round.gapped, topic, true)
 		s.round.reach.close(topic)
 	}
 }

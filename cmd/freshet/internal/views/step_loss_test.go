@@ -1,6 +1,7 @@
 package views
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -246,5 +247,23 @@ func TestConflatedRemovalIsNotRepeatedAtARestart(t *testing.T) {
 		r.pass(time.Minute)
 		r.want("b", before...)
 		r.wantState("b", 1, true)
+	})
+}
+
+// The first source's gap stands for both, and is not committed yet when the second source's patch is due.
+func TestPatchIsWithheldBehindAnotherSourcesGap(t *testing.T) {
+	play(t, naming, func(r *rig) {
+		const sources = 20
+		for i := range sources {
+			r.post(fmt.Sprint("p/", i), fmt.Sprintf(`{"id":%d,"patch":{"a":1}}`, i))
+		}
+		r.reload("[]") // so that they are ready at once
+		for i := range sources {
+			r.post(fmt.Sprint("p/", i), "gap", fmt.Sprintf(`{"id":%d,"patch":{"b":1}}`, i))
+		}
+		r.reload(naming)
+		for i := range sources {
+			r.want(fmt.Sprint("m/", i), `k={"a":1}`, "gap")
+		}
 	})
 }

@@ -11,7 +11,8 @@ import (
 
 // The base of a patch is its key's value in the output, and mergepatch.Bases judges it as for a feed.
 // Only the committed output says which values a gap has outdated: a repeated step cannot know which of
-// its gaps the output's owner drops. So a patch never follows a gap of its topic within one step.
+// its gaps the output's owner drops. So a patch never follows a gap of its topic within one step,
+// nor a gap for all keys within one round.
 
 // A target is an output topic during a step.
 type target struct {
@@ -65,7 +66,9 @@ func (s *step) needBases() *need {
 func (s *step) hasPatchBehindGap() bool {
 	for i := range s.current.items {
 		item := &s.current.items[i]
-		if t := s.targets[item.Event.Topic]; t != nil && t.gapped && isPatch(item) {
+		t := s.targets[item.Event.Topic]
+		gapped := t != nil && t.gapped || s.round.gapped[item.Event.Topic]
+		if gapped && isPatch(item) {
 			return true
 		}
 	}
