@@ -37,7 +37,8 @@ type losses struct {
 	// strays says that the source has written to another key of the list than that of its name, or to
 	// another source's default output. It is never cleared, since those values stay.
 	strays bool
-	// damaged says that the source's log has lost events, as at a restore, and was not restated since.
+	// damaged says that the source has lost events that the view never read, as at a restore, and was not
+	// restated since.
 	damaged bool
 	// failed has the checksums of the source's keys on which the program has failed, and which have had no
 	// item since; the oldest first. Copies of progress share it, so it is never changed in place.
@@ -182,7 +183,7 @@ func (s *step) writeLoss(h *ringbuf.Header) *need {
 	if s.program != nil {
 		s.losses.backlogUntil, s.losses.keyLost = lostAt.Add(backlogTime), s.isList()
 	}
-	if h.Reason == ringbuf.GapUnknown {
+	if h.Reason == ringbuf.GapUnknown || h.Partial {
 		s.losses.damaged = true
 	}
 	s.repair.interrupt()

@@ -267,3 +267,19 @@ func TestPatchIsWithheldBehindAnotherSourcesGap(t *testing.T) {
 		}
 	})
 }
+
+func TestPatchOfAKeyThatWasLostUnseenIsMarkedAfterARestart(t *testing.T) {
+	const program = `{topic: "m/\($key)", key: "k", data: ., merge: true}`
+	play(t, `[{match: few/*, prefix: m/, delay: 2s, transform: '`+program+`'}]`, func(r *rig) {
+		r.post("few/x", `lost={"a":1}`)
+		for range 8 {
+			r.post("few/x", "a={}", "b={}")
+		}
+		r.pass(time.Minute)
+		r.stop()
+		r.start()
+		r.post("few/x", `lost={"b":1}`)
+		r.pass(time.Minute)
+		r.want("m/lost", `k={"b":1}`, "gap")
+	})
+}
