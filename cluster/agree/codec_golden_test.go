@@ -71,10 +71,12 @@ func TestGoldenProtocol1(t *testing.T) {
 
 var updateGolden = flag.Bool("golden.update", false, "rewrite testdata/protocol2.jsonl")
 
-// The codec of release 0.2.0 wrote this file. It never changes.
+// The codecs of these releases wrote the files. They never change.
 func TestGoldenRelease2(t *testing.T) {
-	if seen := checkGolden(t, "testdata/protocol2-0.2.0.jsonl", Protocol2); len(seen) == 0 {
-		t.Error("the file is empty")
+	for _, release := range []string{"0.2.0", "0.3.0"} {
+		if seen := checkGolden(t, "testdata/protocol2-"+release+".jsonl", Protocol2); len(seen) == 0 {
+			t.Errorf("the file of %s is empty", release)
+		}
 	}
 }
 

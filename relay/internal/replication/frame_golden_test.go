@@ -49,6 +49,15 @@ func TestGoldenFrames(t *testing.T) {
 	}
 }
 
+// The members and the frame that release 0.4.0 adds.
+func TestGoldenAdditions(t *testing.T) {
+	checkGoldenJSON[Status](t, []byte(`{"EventTimeout":30000000000,"ExpiredUpTo":7,"LastEvent":1798270000000}`))
+	checkGoldenJSON[Checkpoint](t, []byte(`{"LastEvent":1798270000000}`))
+	if got, want := string(Append(nil, KindInvitation, nil)), "i\x00\x00\x00\x00"; got != want {
+		t.Errorf("an invitation is %q, want %q", got, want)
+	}
+}
+
 func checkGoldenJSON[T Checkpoint | Status | Route | uint64](t *testing.T, payload []byte) {
 	var value T
 	if err := json.Unmarshal(payload, &value); err != nil {

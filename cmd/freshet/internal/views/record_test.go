@@ -1,6 +1,7 @@
 package views
 
 import (
+	"reflect"
 	"testing"
 	"time"
 
@@ -30,6 +31,17 @@ func TestRecordOfRelease030(t *testing.T) {
 			r.t.Errorf("a record with losses is %q", full)
 		}
 	})
+}
+
+// Release 0.4.0 stores these bytes. They must stay readable.
+func TestGoldenRecord(t *testing.T) {
+	at, _ := parseRecord([]byte("key: view\ndata: 7q0tfgyiig36-9\n"))
+	want := record{at.at, losses{time.UnixMilli(1766730000000), true, true, true, []uint32{1, 2}, true}, ended}
+	const stored = "event: backlog=1766730000000&damaged=1&ending=1&failed=1.2&key-lost=1&skipped=1&strays=1\nkey: view\ndata: 7q0tfgyiig36-9\n"
+	got, ok := parseRecord([]byte(stored))
+	if !ok || !reflect.DeepEqual(got, want) || string(want.body("view")) != stored {
+		t.Errorf("read %+v, want %+v, which is stored as %q", got, want, want.body("view"))
+	}
 }
 
 func FuzzParseRecord(f *testing.F) {
