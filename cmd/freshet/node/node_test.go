@@ -24,6 +24,8 @@ func TestRelayConfigIsComplete(t *testing.T) {
 	c.Log.Requests, c.Log.Authenticated = 1, true
 	c.Publish.Tokens = []config.Token{{Token: "a"}}
 	c.Access = config.Access{Public: []string{"a"}, Secret: "a", Keys: "a", Issuer: "a", Audience: "a", Cookie: "a", Query: true, Ask: "a", Claim: "a", Read: []string{"a"}}
+	c.Access.OtherSecrets = []string{"b"}
+	c.CDN.Vary = true
 	c.Dev = true
 	c.Listen.IOUring = false
 	c.Compress.Except = []string{"c"}
@@ -33,7 +35,7 @@ func TestRelayConfigIsComplete(t *testing.T) {
 	c.Listen.HTTP3, c.Listen.HTTP3Advertise, c.Listen.Health = config.HTTP3On, 444, true
 	rc := reflect.ValueOf(relayConfig(c))
 	// These are the service's to set, or the cluster's.
-	others := []string{"Public", "HTTP3", "TLS", "Plain", "AdminListener", "Pages", "AdminPages", "Upstream", "Archive", "Committer", "Logs", "Others", "Ready", "Log", "Metrics", "Transport"}
+	others := []string{"Public", "HTTP3", "TLS", "Plain", "AdminListener", "Pages", "AdminPages", "Upstream", "Archive", "Committer", "Logs", "Others", "Peers", "KeyScope", "Ready", "Log", "Metrics", "Transport"}
 	for i := range rc.NumField() {
 		name := rc.Type().Field(i).Name
 		field := rc.Field(i)
