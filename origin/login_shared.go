@@ -62,7 +62,8 @@ func (l *Login) obtain(ctx context.Context, r Request, polled bool) (g *grant, f
 	if ctx.Err() == nil {
 		l.fail(nil, err)
 	}
-	if g, _ = l.reusable(); g != nil { // an early renewal has failed
+	g, _ = l.reusable()
+	if g != nil { // an early renewal has failed
 		return g, false, nil
 	}
 	return nil, false, err

@@ -220,7 +220,8 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 		if !old.Object && !mergepatch.IsObject(old.Data) {
 			old.Data = nil
 		}
-		if e.Data = mergepatch.ApplyObjects(old.Data, e.Data); p.vet(o) != OutputItem {
+		e.Data = mergepatch.ApplyObjects(old.Data, e.Data)
+		if p.vet(o) != OutputItem {
 			return nil
 		}
 	}

@@ -97,7 +97,8 @@ func (s *keySet) choose(token *jwt.Token) (any, error) {
 		if kid != nil && name != string(key.Kid) {
 			continue
 		}
-		if known = true; key.Alg == "" || sameAlgorithm(key.Alg, token.Method.Alg()) {
+		known = true
+		if key.Alg == "" || sameAlgorithm(key.Alg, token.Method.Alg()) {
 			candidates.Keys = append(candidates.Keys, key.public)
 		}
 	}

@@ -181,7 +181,8 @@ func (g *segment) cut(ring *ringbuf.Ring) (at ringbuf.Cursor, known bool) {
 func (r *reader) horizonWithin(g *segment) (upTo ringbuf.Cursor, conflation *selection, deltas []eventDelta) {
 	upTo, conflation, deltas = r.horizon(r.ring) // first, so that it has no event that cut has not seen
 	cut, known := g.cut(r.ring)
-	if r.knowsCut = known; !known {
+	r.knowsCut = known
+	if !known {
 		return upTo, conflation, deltas
 	}
 	if r.conflates() && (conflation == nil || upTo != cut) {

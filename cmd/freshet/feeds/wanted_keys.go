@@ -68,7 +68,8 @@ func withOutputs(topic string, views []config.View) []string {
 		for _, v := range views {
 			keepsKeys := v.Prefix != "" && v.Transform == ""
 			output := v.Prefix + topics[i]
-			if keepsKeys && sse.Matches(v.Match, topics[i]) && len(topics) < most && !slices.Contains(topics, output) {
+			mayAdd := len(topics) < most && !slices.Contains(topics, output)
+			if keepsKeys && sse.Matches(v.Match, topics[i]) && mayAdd {
 				topics = append(topics, output)
 			}
 		}

@@ -113,10 +113,11 @@ func (p *places) fill() {
 func (p *places) tick(now time.Time) {
 	var empty []*key
 	for name, k := range p.keys {
+		awaitsValue := k.subscribed && !k.hasValue
 		switch {
 		case !k.confirmBy.IsZero() && !now.Before(k.confirmBy):
 			p.release(name)
-		case k.subscribed && !k.hasValue && !k.always && now.Sub(k.emptySince) >= yieldAfter:
+		case awaitsValue && !k.always && now.Sub(k.emptySince) >= yieldAfter:
 			empty = append(empty, k)
 		}
 	}

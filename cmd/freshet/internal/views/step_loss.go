@@ -166,7 +166,8 @@ func (s *step) writeLoss(h *ringbuf.Header) *need {
 	// for that: it would stay so until all of those are repaired, though they have lost nothing.
 	lacksKeys := h.Partial || h.Reason == ringbuf.GapUnknown && s.log.Ring.Partial()
 	for _, topic := range topics {
-		if lacksKeys && topic == s.output && !s.isList() && s.writesAlone(topic) {
+		isOwnOutput := topic == s.output && !s.isList()
+		if lacksKeys && isOwnOutput && s.writesAlone(topic) {
 			s.emit(s.outputLog, 0, partialBody(topic))
 			s.noteGap(topic, nil)
 		} else {
