@@ -3,9 +3,13 @@ package story
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 )
+
+// eventTime matches the member of a page's event that releases before 0.4.0 lack.
+var eventTime = regexp.MustCompile(`,"time":"[^"]*"`)
 
 // A relay, its mirror and that one's mirror alternate between the release and this source.
 func TestReleaseMirrors(t *testing.T) {
@@ -36,9 +40,12 @@ func TestReleaseMirrors(t *testing.T) {
 				if !strings.Contains(want, step.shows) {
 					t.Fatalf("after %s the relay responds %s", step.query, want)
 				}
-				for _, at := range urls[1:] {
+				for i := 1; i < len(urls); i++ {
 					eventually(t, fmt.Sprintf("a mirror of %v responds %s", oldAt, want), func() (string, bool) {
-						got := pages(at)
+						got := pages(urls[i])
+						if oldAt[i] != oldAt[0] {
+							return got, eventTime.ReplaceAllString(got, "") == eventTime.ReplaceAllString(want, "")
+						}
 						return got, got == want
 					})
 				}
