@@ -136,6 +136,11 @@ func (r *Relay) onBegin(t *topic, from string, m Begin) {
 	if t.role != follower || u.parent != from || u.begun || u.serial != m.Serial {
 		return
 	}
+	if !u.direct && r.knowsLaterOwner(t, m) { // ask that one, which also says if it has stepped down
+		r.send(from, Unfollow{Topic(t.name)})
+		*u = upstream{skipRegional: true}
+		return
+	}
 	if m.InParts {
 		u.fetch = &stateFetch{begin: m}
 		r.askState(t, 0)
@@ -151,6 +156,12 @@ func (r *Relay) onBegin(t *topic, from string, m Begin) {
 	r.receive(t, m.Copy)
 	r.announceOwner(t, t.knownOwner, t.knownEpoch)
 	r.onVisible(t, min(m.Copy.Base, m.Goal))
+}
+
+// knowsLaterOwner reports whether this relay reaches another owner than the parent's, with a later epoch. The parent's may have been
+// replaced during a pause. A copy of its log would make a lost branch of all that was committed since.
+func (r *Relay) knowsLaterOwner(t *topic, m Begin) bool {
+	return m.Owner != t.knownOwner && m.Epoch < t.knownEpoch && r.reachable(t.knownOwner)
 }
 
 func (r *Relay) onEntries(t *topic, from string, m Entries) {
