@@ -31,12 +31,14 @@ func (c *checker) expired(n *node, topic string, e Entry) {
 }
 
 // outcomes returns what a key may be in the end if a write is its latest. Only the expiry of that very
-// write can remove it, and does unless it was lost, or another commit of the write is younger.
+// write can remove it, and does unless it was lost, or another commit of the write is younger. Of two
+// commits with the same millisecond and sequence, that of the higher epoch counts as the younger.
 func (c *checker) outcomes(topic, name string, w write) []string {
 	expiries := c.expiries[topic][name]
 	kept := slices.ContainsFunc(expiries, func(expiry string) bool {
 		_, shown := c.first[topic][expiry]
-		return shown && c.timesLost[topic][expiry] == 0
+		outranked := w.twice && c.event[topic][expiry].Original.At.Epoch < w.epoch
+		return shown && c.timesLost[topic][expiry] == 0 && !outranked
 	})
 	switch {
 	case len(expiries) == 0:

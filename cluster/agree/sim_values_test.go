@@ -66,6 +66,8 @@ func stateAt(l *Log, seq uint64) (v values, partial bool) {
 type write struct {
 	key, value  string
 	first, last int64
+	epoch       uint64 // the highest in which it was appended
+	twice       bool   // it was appended in another epoch, too
 }
 
 // noteWrites notes the events that an owner has appended for a publisher or a feed.
@@ -84,6 +86,8 @@ func (c *checker) noteWrites(topic string, entries []Entry) {
 			w.key, w.value = parseValue(e.Body)
 			w.first = at
 		}
+		w.twice = w.twice || known && e.Epoch != w.epoch
+		w.epoch = max(w.epoch, e.Epoch)
 		w.first, w.last = min(w.first, at), max(w.last, at)
 		c.writes[topic][eventName(e)] = w
 	}
