@@ -39,6 +39,7 @@ func TestImage(t *testing.T) {
 		return append([]string{"run", "--isolation", "chroot", "--env", "FRESHET_LISTEN_PLAIN=" + free[0], "--env", "FRESHET_LISTEN_ADMIN=" + free[1],
 			"--env", "FRESHET_ADMIN=http://" + free[1], container, "--", "/freshet"}, args...)
 	}
+	run(inside("version")...) // the first run creates the mount points, and fails if another does so too
 	relay := command(inside("run", "-until-stdin-ends")...)
 	input, err := relay.StdinPipe()
 	if err != nil {
