@@ -260,7 +260,7 @@ func (p *Proxy) forwardResponse(l *link, client io.Writer, relay *bufio.Reader) 
 		return
 	}
 	for {
-		frame, err := ws.ReadFrame(relay)
+		frame, err := readFrame(relay)
 		if err != nil {
 			return
 		}
@@ -273,6 +273,23 @@ func (p *Proxy) forwardResponse(l *link, client io.Writer, relay *bufio.Reader) 
 			return
 		}
 	}
+}
+
+// maxFrame is far above any message that the tests' relay sends.
+const maxFrame = 16 << 20
+
+// readFrame reads one WebSocket frame.
+func readFrame(r io.Reader) (ws.Frame, error) {
+	header, err := ws.ReadHeader(r)
+	if err != nil {
+		return ws.Frame{}, err
+	}
+	if header.Length > maxFrame {
+		return ws.Frame{}, fmt.Errorf("a frame has %d bytes, the limit is %d", header.Length, maxFrame)
+	}
+	payload := make([]byte, header.Length)
+	_, err = io.ReadFull(r, payload)
+	return ws.Frame{Header: header, Payload: payload}, err
 }
 
 // awaitRelease returns when a link is not stalled in a direction, or has ended.
