@@ -23,8 +23,8 @@ import (
 // Fifty topics on one connection, over a network that loses 2 % of the packets each way, delays them by 50 to 60 ms
 // and lets them overtake one another: by HTTP/2 what is lost holds up every topic until it was sent again, by HTTP/3
 // only its own. Both carry the same events at the same time, and neither loses, doubles or reorders one.
+// It is not parallel: waiting for a processor behind the package's other tests would count as delay.
 func TestHTTP3BeatsHTTP2WherePacketsAreLost(t *testing.T) {
-	t.Parallel()
 	const topics, every = 50, 3 * time.Millisecond // between two events, of one topic after the other
 	events := 60                                   // of each topic
 	if testing.Short() {
