@@ -20,7 +20,8 @@ var checkCommand = &cli.Command{
 	Summary: "validate a configuration file",
 	Details: `Prints every error in the file, with its line, and checks that the files it names can be
 read. Environment variables apply as they do for "freshet run". Then it prints how many
-connections a relay can hold under the current resource limits.`,
+connections a relay can hold under the current resource limits, and warnings, such as for a short
+secret or a regular expression that matches only ASCII. Warnings do not change the exit status.`,
 	Define: func(*flag.FlagSet) cli.Action {
 		return func(_ context.Context, t *cli.Terminal, args []string) error {
 			if len(args) != 1 {

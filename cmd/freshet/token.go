@@ -65,8 +65,8 @@ func defineToken(flags *flag.FlagSet) cli.Action {
 		f.valid, err = config.ParseDuration(text)
 		return err
 	})
-	flags.BoolVar(&f.link, "link", false, "print a URL for one TOPIC")
-	flags.StringVar(&f.url, "url", "", "the relay's `URL` in a link (or FRESHET_URL; default "+cli.DefaultURL+")")
+	flags.BoolVar(&f.link, "link", false, "print a signed URL for one TOPIC")
+	flags.StringVar(&f.url, "url", "", "the relay's `URL` for -link (or FRESHET_URL; default "+cli.DefaultURL+")")
 	flags.StringVar(&f.show, "show", "", "decode this `TOKEN`")
 	return f.run
 }

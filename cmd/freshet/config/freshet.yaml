@@ -34,7 +34,7 @@ listen:
   admin_hosts: []             # allowed Host names of the admin listener, besides localhost, IP
                               # addresses and names without a dot
   admin_token: ""             # bearer token for all of the admin listener but health and metrics, at
-                              # least 16 characters. It also grants read access to every topic there.
+                              # least 16 characters. It also allows reading every topic there.
                               # "": no authentication, and no access to events
   proxies: []                 # trusted proxies and load balancers, like 10.0.0.0/8. The client address
                               # is the rightmost untrusted one in the PROXY protocol (1 or 2),
@@ -67,7 +67,8 @@ topics:                       # retention per topic, for replay and snapshots
                               # may use half of bytes. Beyond that, the least recently updated keys are
                               # evicted and the state is partial
   ended: 1h                   # how long an ended topic stays readable
-  linger: 30s                 # how long a topic or key is pulled on demand after its last subscriber leaves
+  linger: 30s                 # how long a topic or key is pulled on demand after its last
+                              # subscriber leaves
   forget: 24h                 # how long an idle topic's last id is remembered; a later resume may get a
                               # spurious gap. Also how long an erased topic stays unusable
   coalesce: 0s                # batch deliveries for this long: fewer writes, higher latency
@@ -100,9 +101,9 @@ limits:                       # errors name the exceeded limit
                               # authenticated streams are told to retry
   questions: 64               # concurrent requests to access.ask; more wait
   address_share: 0.1          # one client's share of connections, handshakes, subscribers, empty
-                              # topics, max_pulls, and of memory and CPU for filters and pages; 1: no
-                              # limit. A client is an IPv4 address or an IPv6 /64; a /48 gets twice the
-                              # share
+                              # topics, max_pulls, demand.max_keys, and of memory and CPU for filters
+                              # and pages; 1: no limit. A client is an IPv4 address or an IPv6 /64; a
+                              # /48 gets twice the share
   memory: 256MiB              # events and state of all topics together. Eviction goes by priority: old
                               # events of the largest logs first, state and topics with subscribers last
 
@@ -128,12 +129,12 @@ access:                       # authentication of readers; all topics are public
   public: []                  # topics that anyone may read: an exact name, a prefix like scores/*, or
                               # "*"
   secret: ""                  # HS256 secret for JWTs, at least 32 characters. The claim "freshet"
-                              # grants access: {"read": ["account/7"], "publish": ["scores/*"]}. See
+                              # gives access: {"read": ["account/7"], "publish": ["scores/*"]}. See
                               # "freshet token". For a rotation, a list of up to 8 in this file: the
                               # first signs, and all verify
   keys: ""                    # public keys for JWTs: a PEM file, reloaded on change, or a JWKS URL
   issuer: ""                  # required "iss" claim; "": not checked
-  audience: ""                # required "aud" claim; "": not checked
+  audience: ""                # required "aud" claim (a token without it is refused); "": not checked
   claim: freshet              # the claim with a token's permissions: a name such as
                               # https://example.com/relay, or a path such as app_metadata.relay
   read: []                    # topics that any valid token may read, also without that claim, like
@@ -151,8 +152,8 @@ cors:
                               # without cookies
 
 cdn:
-  vary: false                 # the caches in front obey all of Vary. Then they may also store segments for a plain
-                              # EventSource, and for the sites that cors.origins names
+  vary: false                 # the caches in front obey all of Vary. Then they may also store segments
+                              # for a plain EventSource, and for the sites that cors.origins names
 
 cluster:                      # relays that share all topics; off until name, gossip, links, join, key
                               # or tls is set
@@ -237,7 +238,7 @@ feeds: []
 #    resume: ""                         # the query parameter for the last id; none: the origin never replays
 #    skip: []                           # event types that are dropped
 #    snapshot: ""                       # the event type that replaces all before it
-#    redirects: []                      # other hosts that may be followed, without headers: HOST, HOST:PORT or *.DOMAIN
+#    redirects: []                      # other hosts for redirects and fetches, without headers: HOST, HOST:PORT or *.DOMAIN
 #    ca: ""                             # PEM file: CAs trusted besides the system's
 #    cert: ""                           # PEM files: a client certificate,
 #    key: ""                            # and its private key
@@ -275,7 +276,7 @@ feeds: []
 #      method: POST                     # unset: POST with a body, else GET
 #      headers: {X-Api-Key: "${ORIGIN_TOKEN}"}
 #      body: scope=tickers
-#      reuse: true                      # share a response until it expires; false: each connection logs in
+#      reuse: true                      # share a response that has expires_in, or any in a poll; false: never
 #    topic: tickers
 #    transform: '{key: .id, data: .}'   # a jq program, in place of each, event_key and event; takes topic, prefix or both
 #  - url: wss://provider.example/us
@@ -287,7 +288,7 @@ feeds: []
 #      allow: '^[A-Z.]{1,8}$'           # required: a regular expression for whole keys, since viewers choose them
 #      always: [SPY]                    # subscribed even without viewers
 #      max_keys: 1000                   # the provider's limit; further keys wait
-#      mirrors: [10.0.0.0/8]            # addresses and networks of mirrors that may want more than one client
+#      mirrors: [10.0.0.0/8]            # addresses and networks of mirrors, which are exempt from one client's share
 #  - url: https://provider.example/live
 #    poll: 15s                          # request this often; publish what changed, remove the keys that vanished
 #    topic: matches/live
