@@ -28,6 +28,7 @@ type excuse struct {
 
 const (
 	restatedValue = "Restated value"
+	changedSides  = "Changed sides with an origin's id"
 	evictedEarly  = "Evicted before the merge"
 	undetectable  = "Id reused after a crash"
 )
@@ -39,7 +40,7 @@ var excuses = []excuse{
 	{"Origin replayed", false, 0.5, func(r repeat) bool { return r.c.strayRepeats[r.s.topic][r.name()] }},
 	{"Ambiguous id", true, 5, func(r repeat) bool { return r.after(toldOfAmbiguity) }},
 	{"Replay after a crash", false, 5, func(r repeat) bool { return r.after(toldOfLoss) }},
-	{"Changed sides with an origin's id", true, 2, func(r repeat) bool {
+	{changedSides, true, 2, func(r repeat) bool {
 		return (r.after(cameByOriginID) || r.after(forgotBranch)) && r.s.resumedBeforeMerge(r.first, r.again)
 	}},
 	{"Published on both sides", false, 1, func(r repeat) bool {
@@ -67,15 +68,31 @@ func (r repeat) excused() bool {
 }
 
 // resumedBeforeMerge reports whether a client came with an origin's id to a relay that did not know
-// yet that both deliveries are one event. A relay that knows must send a gap.
+// yet that the client has had the event. A relay that knows must send a gap.
 func (s *subscriber) resumedBeforeMerge(first, again int) bool {
 	return slices.ContainsFunc(s.transitions, func(x transition) bool {
 		if x.kind != cameByOriginID || x.at <= first || x.at > again {
 			return false
 		}
 		a, b := x.log.place(s.seen[first].Position), x.log.place(s.seen[again].Position)
+		if s.seen[first].Position == s.seen[again].Position && a != 0 {
+			// The client is back on the side that it left. Only a merge shows that its id also stands on the other.
+			return x.log.place(s.seen[x.at-1].Position) == 0 && !x.twofold
+		}
 		return a == 0 || a != b
 	})
+}
+
+// In this schedule a client reads one side of a partition, then the other, which lags, and returns with an id of the feed while the
+// partition lasts.
+func TestReturnToASideWithAnOriginID(t *testing.T) {
+	w := newWorld(7105192)
+	if failure := w.run(); failure != "" {
+		t.Fatal(failure)
+	}
+	if w.check.repeats[changedSides] == 0 {
+		t.Errorf("the schedule no longer needs %q: %v", changedSides, w.check.repeats)
+	}
 }
 
 // reusedAfterCrash reports whether an origin's id named an event on a branch that died with all its
