@@ -62,6 +62,7 @@ func TokenID(token string) string {
 type tokens struct {
 	// static after construction
 	config  Config
+	methods []string // the algorithms that are taken
 	secrets secrets
 	keys    *keys
 	parser  *jwt.Parser
@@ -69,14 +70,15 @@ type tokens struct {
 
 func (rs *rules) newTokens() *tokens {
 	c := &rs.config
-	options := []jwt.ParserOption{jwt.WithValidMethods(c.methods()), jwt.WithExpirationRequired(), jwt.WithLeeway(clockSkew)}
+	methods := c.methods()
+	options := []jwt.ParserOption{jwt.WithValidMethods(methods), jwt.WithExpirationRequired(), jwt.WithLeeway(clockSkew)}
 	if c.Issuer != "" {
 		options = append(options, jwt.WithIssuer(c.Issuer))
 	}
 	if c.Audience != "" {
 		options = append(options, jwt.WithAudience(c.Audience))
 	}
-	return &tokens{config: *c, secrets: rs.secrets, keys: rs.keys, parser: jwt.NewParser(options...)}
+	return &tokens{config: *c, methods: methods, secrets: rs.secrets, keys: rs.keys, parser: jwt.NewParser(options...)}
 }
 
 // read returns the content of a token, or why it is invalid. If no known key has signed the token, it may be meant for
@@ -145,7 +147,7 @@ func (t *tokens) refuse(token *jwt.Token, err error) *Verdict {
 			return undecided(malformed, "the token is damaged, or one of its claims sub, jti, iss, aud, exp, nbf and iat has the wrong type")
 		}
 		return undecided(malformed, "the token is not a JWT")
-	case token.Method == nil || !slices.Contains(t.config.methods(), token.Method.Alg()):
+	case token.Method == nil || !slices.Contains(t.methods, token.Method.Alg()):
 		return undecided(algorithm, "the token is signed with an algorithm that is not taken here")
 	case !errors.Is(err, jwt.ErrTokenInvalidClaims):
 		return undecided(signature, "the token is not signed with a key that is known here")
