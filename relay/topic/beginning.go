@@ -164,13 +164,17 @@ func (r *reader) enter(b *beginning, from Start) {
 		r.unread = unreadNext
 	}
 	if from.wantsState() {
-		if r.oweState(); from.offset != (stateOffset{}) && r.place() == from.After {
-			r.state.offset, r.state.begun, r.state.partial = from.offset, true, from.Quiet && r.state.partial
+		r.oweState()
+		continuesState := from.offset != (stateOffset{}) && r.place() == from.After
+		if continuesState {
+			r.state.offset, r.state.begun = from.offset, true
+			r.state.partial = from.Quiet && r.state.partial
 		}
 	}
 	_, err := ringbuf.ParsePlace(from.After)
 	r.atOriginID = from.After != "" && err != nil && !r.placesOnly
-	if r.archive = b.archive; r.archive != nil && r.placesOnly && from.After != "" && err != nil {
+	r.archive = b.archive
+	if r.archive != nil && r.placesOnly && from.After != "" && err != nil {
 		r.archive.id = digestOf([]byte(from.After)).at(ringbuf.Position{})
 	}
 	r.last = []byte(r.openingID(from, b.gap != ""))
