@@ -167,7 +167,7 @@ func BenchmarkDemandAtRest(b *testing.B) {
 		return float64(after.StreamBytes+after.PacketBytes-before.StreamBytes-before.PacketBytes) / time.Since(began).Seconds()
 	}
 	few := bytesPerSecond(100)
-	many := bytesPerSecond(max(100, *demandViewers/3))
+	many := bytesPerSecond(max(100, *demandViewers/6)) // half of them: both ends of each connection are in this process
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(few, "B/s-few")
 	b.ReportMetric(many/few, "many/few")
