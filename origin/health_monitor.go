@@ -105,12 +105,24 @@ func (m *monitor) fetching(late bool) {
 func (m *monitor) committed() {
 	m.update(func(h *health, now time.Time) {
 		h.committed(now)
-		m.source.lastEvent.Store(now.UnixNano())
+		m.shareLastEvent(h)
 	})
 }
 
 func (m *monitor) expectEvents(expected bool) {
-	m.update(func(h *health, now time.Time) { h.expectEvents(now, expected) })
+	m.update(func(h *health, now time.Time) {
+		h.expectEvents(now, expected)
+		m.shareLastEvent(h)
+	})
+}
+
+// shareLastEvent sets what EventAge reads.
+func (m *monitor) shareLastEvent(h *health) {
+	if h.unsubscribed {
+		m.source.lastEvent.Store(0)
+		return
+	}
+	m.source.lastEvent.Store(h.lastEvent.UnixNano())
 }
 
 // progressed is called before ended.
@@ -177,6 +189,7 @@ func (s *Source) mayWarn() bool {
 }
 
 // EventAge returns the time since the feed's last event, or since it is pulled if it has had none.
+// With a KeyPlan it is 0 while there are no keys, and starts again with the first.
 func (s *Source) EventAge() time.Duration {
 	if last := s.lastEvent.Load(); last != 0 {
 		return time.Since(time.Unix(0, last))

@@ -19,6 +19,7 @@ import (
 // A keyStage is all that surrounds a Source with a KeyPlan: the plan, the provider and the topic.
 type keyStage struct {
 	t        *testing.T
+	source   *Source
 	messages chan sse.Event
 
 	mu      sync.Mutex
@@ -139,6 +140,7 @@ func withKeyStage(t *testing.T, poll time.Duration, tell func(s *keyStage)) {
 		s.values = map[string]sse.Event{"LEFT": {Key: "LEFT"}}
 		s.plan()
 		source := &Source{Topic: "t", KeyPlan: s, Transport: s, Sink: s, Store: s, EventTimeout: time.Minute}
+		s.source = source
 		source.Health = func(_ string, err error) { s.locked(func() { s.down = err }) }
 		if poll > 0 {
 			source.URLs, source.Client = []string{"http://provider.example/?k={keys}"}, &http.Client{Transport: s}
@@ -208,4 +210,25 @@ func TestPollsFollowThePlan(t *testing.T) {
 		s.plan("D")
 		s.expect(0, "k=D", "D", true)
 	})
+}
+
+// A feed that nobody watches is not silent, and must not raise the alert for that.
+func TestEventAgeRunsOnlyWithKeys(t *testing.T) {
+	for _, poll := range []time.Duration{0, 20 * time.Second} {
+		withKeyStage(t, poll, func(s *keyStage) {
+			wantAge := func(after, want time.Duration) {
+				s.t.Helper()
+				time.Sleep(after)
+				synctest.Wait()
+				if got := s.source.EventAge(); got != want {
+					s.t.Errorf("poll %v: the age is %v, want %v", poll, got, want)
+				}
+			}
+			wantAge(time.Hour, 0)
+			s.plan("A")
+			wantAge(15*time.Second, 15*time.Second)
+			s.plan()
+			wantAge(time.Hour, 0)
+		})
+	}
 }
