@@ -17,7 +17,7 @@ type limitHits struct {
 func newLimitHits(r *Relay) limitHits {
 	h := limitHits{r, make(map[limit]*atomic.Uint64)}
 	for _, l := range []limit{limitConnections, limitHandshakes, limitSubscribers, limitTopics, limitEventBytes, limitHeaderBytes,
-		limitPublishes, limitPublishKeys, limitAddressShare, limitLogins} {
+		limitPublishes, limitPublishKeys, limitAddressShare, limitLogins, limitMemory} {
 		h.own[l] = new(atomic.Uint64)
 	}
 	return h
@@ -40,10 +40,10 @@ func (h limitHits) refusals() map[limit]uint64 {
 	return sums
 }
 
-// counts returns refusals, and the count of limits.memory, which refuses nobody: topics lose events instead.
+// counts returns refusals, and adds the times that topics lost events to limits.memory.
 func (h limitHits) counts() map[limit]uint64 {
 	sums := h.refusals()
-	sums[limitMemory] = h.relay.topics.Trims()
+	sums[limitMemory] += h.relay.topics.Trims()
 	return sums
 }
 

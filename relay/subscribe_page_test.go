@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"freshet/origin"
 	"freshet/origin/sse"
 	"freshet/relay/access"
+	"freshet/relay/internal/replication"
 	"freshet/relay/topic"
 )
 
@@ -90,6 +92,32 @@ func TestOnlyPublicPagesAreShared(t *testing.T) {
 	}
 	if w := ask(r, "GET", "/events/mine?format=json&last_event_id=1", "", "Accept", "text/event-stream"); w.Code != 401 {
 		t.Errorf("without a login: %d", w.Code)
+	}
+}
+
+func TestPagesAndReportsAreRefusedWhenTheirMemoryIsFull(t *testing.T) {
+	r := newTestRelay(t, Config{Limits: Limits{AddressShare: 1}})
+	pages := r.admission.pages
+	holder, err := pages.TakeMany(netip.MustParseAddr("198.51.100.1"), pages.Most())
+	if err != nil {
+		t.Fatal(err)
+	}
+	requests := []struct{ method, target, body string }{
+		{"GET", "/events/t?format=json", ""},
+		{"POST", "/events/" + replication.ControlTopic + "?format=" + replication.Format, "{}"},
+	}
+	for _, q := range requests {
+		w := ask(r, q.method, q.target, q.body)
+		if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), `"limit":"limits.memory"`) {
+			t.Errorf("%s: %d %s", q.target, w.Code, w.Body)
+		}
+	}
+	if hits := r.metrics.hits.counts()[limitMemory]; hits != uint64(len(requests)) {
+		t.Errorf("limits.memory has %d hits, want %d", hits, len(requests))
+	}
+	pages.GiveMany(holder, pages.Most())
+	if w := ask(r, "GET", "/events/t?format=json", ""); w.Code != http.StatusOK {
+		t.Errorf("with room again: %d %s", w.Code, w.Body)
 	}
 }
 
