@@ -26,9 +26,11 @@ paths:
         - $ref: "#/components/parameters/keys"
         - $ref: "#/components/parameters/added"
         - $ref: "#/components/parameters/every"
+        - $ref: "#/components/parameters/segment"
         - $ref: "#/components/parameters/delta"
         - $ref: "#/components/parameters/control"
         - $ref: "#/components/parameters/heartbeat"
+        - $ref: "#/components/parameters/charset"
         - $ref: "#/components/parameters/format"
         - $ref: "#/components/parameters/limit"
       responses: &subscribed
@@ -88,9 +90,11 @@ paths:
         - $ref: "#/components/parameters/keys"
         - $ref: "#/components/parameters/added"
         - $ref: "#/components/parameters/every"
+        - $ref: "#/components/parameters/segment"
         - $ref: "#/components/parameters/delta"
         - $ref: "#/components/parameters/control"
         - $ref: "#/components/parameters/heartbeat"
+        - $ref: "#/components/parameters/charset"
         - $ref: "#/components/parameters/format"
         - $ref: "#/components/parameters/limit"
       responses: *subscribed
@@ -143,9 +147,11 @@ components:
     keys: {name: keys, in: query, schema: {type: string}, description: "Up to 1,000 comma-separated keys. A trailing * makes a prefix; a backslash escapes."}
     added: {name: added, in: query, schema: {type: string}, description: Those of keys whose state is sent first on a resume.}
     every: {name: every, in: query, schema: {type: string, enum: [100ms, 250ms, 500ms, 1s, 2s, 5s, 10s, 30s, 60s]}, description: Throttle and conflate.}
+    segment: {name: segment, in: query, schema: {type: string, enum: [1s, 2s, 5s, 10s, 30s, 60s]}, description: Cut an SSE stream into responses that a shared cache can collapse.}
     delta: {name: delta, in: query, schema: {type: boolean}, description: "With from=state, send differences from each key's previous value."}
     control: {name: control, in: query, schema: {type: string, enum: ["on", "off", bare]}, description: Whether control events are sent.}
     heartbeat: {name: heartbeat, in: query, schema: {type: boolean}, description: "On a WebSocket, send each heartbeat as a message too."}
+    charset: {name: charset, in: query, schema: {type: string, enum: [utf-8]}, description: Name the charset in a stream's Content-Type.}
     format: {name: format, in: query, schema: {type: string, enum: [json]}, description: Respond with a finite page.}
     limit: {name: limit, in: query, schema: {type: integer, minimum: 1, default: 1000}, description: Events per page. A page has at most 10000.}
     Idempotency-Key: {name: Idempotency-Key, in: header, schema: {type: string, maxLength: 256}, description: Makes retries safe for two minutes.}
@@ -154,7 +160,7 @@ components:
     Events:
       description: A stream, or with format=json a page.
       headers:
-        Freshet-Partial: {schema: {type: boolean}, description: "On a page or with control=off, the state has lost keys."}
+        Freshet-Partial: {schema: {type: boolean}, description: "On a page or with control=off, the state is partial."}
         ETag: {schema: {type: string}, description: Of a page.}
       content:
         text/event-stream: {}
@@ -200,7 +206,7 @@ components:
         last_event_id: {type: string}
         oldest_id: {type: string}
         reason: {type: string, enum: [unknown, evicted, lapped, origin]}
-        key: {type: string, description: "In a view's list, the only key that may be out of date"}
+        key: {type: string, description: "From a view or a feed with patches, the only key that may be out of date; empty for none"}
         partial: {type: boolean, description: "In a view's output, whole keys may be missing"}
     Source:
       type: object

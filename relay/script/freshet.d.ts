@@ -166,6 +166,10 @@ export interface Gap {
   last_event_id: string;
   oldest_id: string;
   reason: "unknown" | "evicted" | "lapped" | "origin";
+  /** From a view or a feed with patches: the only key that may be out of date; "" for none. */
+  key?: string;
+  /** In a view's output: whole keys may be missing. */
+  partial?: boolean;
 }
 
 export interface Source {
