@@ -24,11 +24,13 @@ type lossyLink struct {
 	near, far namespace
 
 	packets, dropped atomic.Int64
+	// filter, if set, is asked about each IP packet from near to far. The link drops those that it refuses.
+	filter atomic.Pointer[func(packet []byte) (passes bool)]
 }
 
 // newLossyLink returns a link that drops this part of the packets and delays the others by delay and up to jitter
 // more, each way. It skips the test where namespaces or TUN devices are not to be had.
-func newLossyLink(t *testing.T, loss float64, delay, jitter time.Duration) *lossyLink {
+func newLossyLink(t testing.TB, loss float64, delay, jitter time.Duration) *lossyLink {
 	t.Helper()
 	l := &lossyLink{near: newNamespace(t), far: newNamespace(t)}
 	near := l.near.openTUN(t, "10.77.0.1")
@@ -42,7 +44,9 @@ func newLossyLink(t *testing.T, loss float64, delay, jitter time.Duration) *loss
 				return
 			}
 			l.packets.Add(1)
-			if random.Float64() < loss {
+			filter := l.filter.Load()
+			refused := from == near && filter != nil && !(*filter)(packet[:n])
+			if refused || random.Float64() < loss {
 				l.dropped.Add(1)
 				continue
 			}
@@ -59,7 +63,7 @@ func newLossyLink(t *testing.T, loss float64, delay, jitter time.Duration) *loss
 // made in, whoever uses them.
 type namespace chan func()
 
-func newNamespace(t *testing.T) namespace {
+func newNamespace(t testing.TB) namespace {
 	t.Helper()
 	n := make(namespace)
 	entered := make(chan error)
@@ -86,7 +90,7 @@ func (n namespace) in(do func() error) error {
 }
 
 // openTUN makes a TUN device that is up and has the address.
-func (n namespace) openTUN(t *testing.T, address string) *os.File {
+func (n namespace) openTUN(t testing.TB, address string) *os.File {
 	t.Helper()
 	var device *os.File
 	err := n.in(func() error {
