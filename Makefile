@@ -7,6 +7,10 @@ FUZZTIME ?= 20s
 ATTACK   ?= 30s
 TIMEOUT  ?= 15m
 ARGS     ?=
+# How many packages are tested at once. Many tests mostly wait, so this is more than a small machine's cores.
+JOBS     ?= 3
+# A file that lists the tests that may be skipped. Without one, any may be.
+SKIPS    ?=
 
 PREFIX    ?= /usr/local
 INSTALLED  = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))/bin
@@ -18,6 +22,17 @@ QUICK := ./relay/access ./relay/audience ./relay/clients ./relay/push ./relay/to
 # Tests of memory bounds among them, which take minutes there.
 BULK  := TestTopicsAreBounded|TestGzipMemoryPerSubscriber
 
+# The tests that "test" leaves for "slowtest", as names and as a pattern, and the packages that have one.
+SLOW          := $(shell grep '^Test' .ci/slow.txt)
+SLOW_PATTERN  := $(shell echo $(SLOW) | tr ' ' '|')
+SLOW_PACKAGES  = $(sort $(dir $(shell grep -rlE --include='*_test.go' --exclude-dir=node_modules '^func ($(SLOW_PATTERN))\b' ./cmd ./relay ./origin ./cluster ./ringbuf)))
+# The packages that take longest start first, so that none of them runs alone at the end.
+LONGEST       := ./cmd/freshet/story ./relay ./cmd/freshet ./cluster
+
+REPORT  = $(BIN)/testreport $(if $(SKIPS),-skips $(abspath $(SKIPS)))
+# "make lint" runs all of vet.
+GOTEST  = go test -json -vet=off -p $(JOBS) -timeout $(TIMEOUT)
+
 APIDIFF     := golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 BUN         := bun@1.4.4
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
@@ -28,7 +43,7 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.8.0
 
 # What the tests start besides Go: a command and the Debian package that has it.
-NEEDS   := chromium:chromium nghttp:nghttp2-client gtlsclient:ngtcp2-client node:nodejs npm:npm python3:python3 php:php-cli curl:curl buildah:buildah cc:gcc
+NEEDS   := chromium:chromium nghttp:nghttp2-client gtlsclient:ngtcp2-client node:nodejs npm:npm python3:python3 php:php-cli curl:curl ip:iproute2 buildah:buildah cc:gcc
 SERVERS := nginx:nginx nginx:libnginx-mod-nchan haproxy:haproxy varnishd:varnish traffic_server:trafficserver caddy:caddy prometheus:prometheus promtool:prometheus nats-server:nats-server redis-server:redis-server
 
 SUDO  := $(if $(filter 0,$(shell id -u)),,sudo)
@@ -80,13 +95,19 @@ run: build ## run the demo: three relays, live matches and tickers, and a page (
 	@$(BIN)/freshet demo -relays 3 $(ARGS)
 
 # With the settings of "build", so that each package is compiled once.
-tools test lint clients: export CGO_ENABLED := 0
-tools test lint clients: export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+tools slowtools test slowtest lint clients $(BIN)/testreport: export CGO_ENABLED := 0
+tools slowtools test slowtest lint clients $(BIN)/testreport: export GOFLAGS := $(shell go env GOFLAGS) -trimpath
 
 .PHONY: test
-test: tools build ## run every test, with what they need installed first
-	go test -timeout $(TIMEOUT) ./...
-	cd deploy && go test -timeout $(TIMEOUT) ./...
+test: tools ## run all tests but the slow ones, with what they need installed first
+	@echo "testing all but the slow tests, which make slowtest runs"
+	@$(REPORT) $(GOTEST) -skip '^($(SLOW_PATTERN)|TestApps.*)$$' $(LONGEST) ./...
+
+.PHONY: slowtest
+slowtest: tools slowtools ## run the slow tests: those of .ci/slow.txt, and those of the files in deploy
+	@echo "testing what .ci/slow.txt lists"
+	@$(REPORT) -expect '$(SLOW)' $(GOTEST) -run '^($(SLOW_PATTERN))$$' $(SLOW_PACKAGES)
+	cd deploy && $(REPORT) $(GOTEST) ./...
 
 .PHONY: browsers
 browsers: NEEDS += firefox-esr:firefox-esr
@@ -97,22 +118,22 @@ browsers: packages ## run the page script's tests in Chromium and in Firefox
 APPS ?= java dart swift
 
 .PHONY: clients
-clients: ## lint the clients for apps and run the conformance suite, with their toolchains installed first (APPS="java dart swift")
+clients: $(BIN)/testreport ## lint the clients for apps and run the conformance suite, with their toolchains installed first (APPS="java dart swift")
 	@set -e; for app in $(APPS); do echo "== $$app"; relay/apps/toolchains/$$app build; done
-	go test -count 1 -v -run '^TestApps' -timeout $(TIMEOUT) ./cmd/freshet/internal/conform -apps "$(APPS)"
+	$(REPORT) -expect '$(APPS:%=TestAppsPass/%)' $(GOTEST) -count 1 -run '^TestApps' ./cmd/freshet/internal/conform -apps "$(APPS)"
 
 .PHONY: quickclients
 quickclients: APPS := java dart
 quickclients: clients ## the same without Swift, whose toolchain is large
 
 .PHONY: race
-race: tools ## run every test under the race detector
+race: tools slowtools ## run every test under the race detector
 	go test -race -timeout $(TIMEOUT) ./...
 
 .PHONY: quickrace
 quickrace: tools ## run the quick concurrent packages under the race detector
-	RAPID_CHECKS=5 go test -race -timeout $(TIMEOUT) -skip '$(BULK)' $(QUICK)
-	go test -race -run 'OneWriter|Watch|While|During|MadeOnce' ./ringbuf
+	RAPID_CHECKS=5 $(REPORT) $(GOTEST) -race -skip '$(BULK)' $(QUICK)
+	$(REPORT) $(GOTEST) -race -run 'OneWriter|Watch|While|During|MadeOnce' ./ringbuf
 
 .PHONY: bench
 bench: build ## run the comparison with nchan, the load suites and the microbenchmarks (ARGS="..." passes flags to the suites)
@@ -172,8 +193,24 @@ lint: .ci/node_modules/.package-lock.json $(EXAMPLES)/node_modules/.package-lock
 		echo "govulncheck: not run, its data cannot be reached from here"; \
 	else echo "$$out"; exit 1; fi
 
+# Downloads and the compiler work side by side.
 .PHONY: tools
-tools: .ci/node_modules/.package-lock.json $(BIN)/nfpm $(BIN)/apidiff $(BIN)/h2spec $(BIN)/pebble $(BIN)/nats $(BIN)/nats-server-current $(BIN)/servers/.unpacked $(CLIENTS)/node_modules/.package-lock.json
+tools:
+	@$(MAKE) --no-print-directory -j downloads compiled
+
+.PHONY: downloads
+downloads: packages $(BIN)/servers/.unpacked $(addsuffix /node_modules/.package-lock.json,.ci $(CLIENTS) $(EXAMPLES))
+
+# "go list -export" compiles the tests without linking them.
+.PHONY: compiled
+compiled: build $(BIN)/testreport $(BIN)/h2spec $(BIN)/pebble
+	@go list -export -test ./... >/dev/null
+
+# After the build, which compiles the standard library for all of them.
+$(BIN)/h2spec $(BIN)/pebble: | build
+
+.PHONY: slowtools
+slowtools: $(BIN)/nfpm $(BIN)/apidiff $(BIN)/nats $(BIN)/nats-server-current
 
 # Quiet where everything is there; else as root, or through sudo.
 .PHONY: packages
@@ -188,6 +225,9 @@ packages:
 		apt-get -q install -y --no-install-recommends $$missing; } >$$log 2>&1 </dev/null \
 		|| { cat $$log; echo "could not install$$missing, which the tests need"; exit 1; }; \
 	rm -f $$log
+
+$(BIN)/testreport: $(wildcard cmd/freshet/internal/testreport/*.go)
+	@go build -buildvcs=false -o $@ ./cmd/freshet/internal/testreport
 
 $(BIN)/h2spec: .ci/h2spec/go.mod
 	@GOBIN=$(BIN) go -C .ci/h2spec install tool
@@ -236,8 +276,6 @@ $(BIN)/servers/.unpacked: Makefile | packages
 
 %/node_modules/.package-lock.json: %/package-lock.json | packages
 	@npm ci --prefix $* --silent --no-audit --no-fund && touch $@
-
-tools: packages $(EXAMPLES)/node_modules/.package-lock.json
 
 .PHONY: clean
 clean: ## remove what was built and installed here

@@ -1,0 +1,128 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// An event is a line of "go test -json". See "go doc test2json" and "go help buildjson".
+type event struct {
+	Action  string
+	Package string
+	Test    string // empty if the event is about the whole package
+	Output  string
+}
+
+// A report prints what a reader needs of a run's events, and keeps the results.
+type report struct {
+	out io.Writer
+	// pending is the output of what has no result yet, by package and test.
+	pending map[string]map[string][]string
+
+	ended   map[string]bool // the tests that have a result, by name
+	failed  []string        // "PACKAGE TEST", or "PACKAGE"
+	skipped []string        // "PACKAGE TEST: MESSAGE"
+}
+
+func newReport(out io.Writer) *report {
+	return &report{out: out, pending: map[string]map[string][]string{}, ended: map[string]bool{}}
+}
+
+// read takes events until they end. A line that is no event is printed as it is.
+func (r *report) read(events io.Reader) error {
+	lines := bufio.NewReader(events)
+	for {
+		line, err := lines.ReadBytes('\n')
+		var e event
+		if json.Unmarshal(line, &e) == nil {
+			r.add(e)
+		} else {
+			fmt.Fprintf(r.out, "%s", line)
+		}
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// progress matches the lines with which a verbose run says which test is running.
+var progress = regexp.MustCompile(`^=== (RUN|PAUSE|CONT|NAME) `)
+
+func (r *report) add(e event) {
+	switch e.Action {
+	case "build-output":
+		fmt.Fprint(r.out, e.Output)
+	case "output":
+		if progress.MatchString(e.Output) {
+			return
+		}
+		if r.pending[e.Package] == nil {
+			r.pending[e.Package] = map[string][]string{}
+		}
+		r.pending[e.Package][e.Test] = append(r.pending[e.Package][e.Test], e.Output)
+	case "pass", "fail", "skip":
+		if e.Test == "" {
+			r.endPackage(e)
+		} else {
+			r.endTest(e)
+		}
+	}
+}
+
+func (r *report) endTest(e event) {
+	output := r.pending[e.Package][e.Test]
+	delete(r.pending[e.Package], e.Test)
+	r.ended[e.Test] = true
+	name := e.Package + " " + e.Test
+	switch e.Action {
+	case "fail":
+		r.failed = append(r.failed, name)
+		fmt.Fprintf(r.out, "=== %s\n%s", name, strings.Join(output, ""))
+	case "skip":
+		skip := name + ": " + lastMessage(output)
+		r.skipped = append(r.skipped, skip)
+		fmt.Fprintf(r.out, "skip\t%s\n", skip)
+	}
+}
+
+func (r *report) endPackage(e event) {
+	tests := r.pending[e.Package]
+	delete(r.pending, e.Package)
+	output := tests[""]
+	delete(tests, "")
+	switch e.Action {
+	case "pass":
+		if len(output) > 0 {
+			fmt.Fprint(r.out, output[len(output)-1]) // "ok", with the time
+		}
+	case "fail":
+		r.failed = append(r.failed, e.Package)
+		// A crash or a timeout leaves tests without a result, and the stack traces in the output of one.
+		for _, test := range slices.Sorted(maps.Keys(tests)) {
+			fmt.Fprintf(r.out, "=== %s %s did not finish\n%s", e.Package, test, strings.Join(tests[test], ""))
+		}
+		fmt.Fprint(r.out, strings.Join(output, ""))
+	}
+}
+
+// logged matches the first line of a message that a test has logged.
+var logged = regexp.MustCompile(`^\s+\S+\.go:\d+: (.*)`)
+
+// lastMessage returns the first line of the last message in a test's output.
+func lastMessage(output []string) string {
+	for _, line := range slices.Backward(output) {
+		if match := logged.FindStringSubmatch(line); match != nil {
+			return match[1]
+		}
+	}
+	return ""
+}

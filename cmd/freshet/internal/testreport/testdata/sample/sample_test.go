@@ -1,0 +1,25 @@
+// Package sample has a test for each way to end.
+package sample
+
+import (
+	"os"
+	"testing"
+)
+
+func TestPasses(t *testing.T) { t.Log("chatter") }
+
+func TestFails(t *testing.T) {
+	t.Run("inner", func(t *testing.T) { t.Error("got 1, want 2") })
+}
+
+func TestSkips(t *testing.T) {
+	t.Run("inner", func(t *testing.T) {
+		t.Log("looking for a device")
+		t.Skip("no device")
+	})
+}
+
+func TestExits(t *testing.T) {
+	t.Log("last words")
+	os.Exit(3)
+}
