@@ -40,6 +40,8 @@ type Login struct {
 	secrets map[*session][]string // the values in use
 	retired []string              // the last ones before those, which errors may still quote
 	shared  sharedLogin
+
+	forgetting func() // is called before retired loses values; can be nil
 }
 
 const (
@@ -235,6 +237,9 @@ func (l *Login) retire(s *session) {
 		if !slices.Contains(l.retired, secret) {
 			l.retired = append(l.retired, secret)
 		}
+	}
+	if len(l.retired) > maxRetired && l.forgetting != nil {
+		l.forgetting()
 	}
 	l.retired = l.retired[max(len(l.retired)-maxRetired, 0):]
 	delete(l.secrets, s)

@@ -56,11 +56,13 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 		return p.applyFailedFetch(ctx, p.outputs)
 	}
 	outputs, fits := p.outputs, false
+	defer func() { p.record(m, outputs) }()
 	if p.interpreted {
-		var err error
-		if outputs, fits, err = p.vetMessage(ctx, outputs); err != nil {
+		vetted, isWhole, err := p.vetMessage(ctx, outputs)
+		if err != nil {
 			return err
 		}
+		outputs, fits = vetted, isWhole
 	}
 	if err := p.apply(ctx, outputs); err != nil {
 		return err

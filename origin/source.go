@@ -188,6 +188,7 @@ type Source struct {
 	lag    lag     // for Run
 
 	fetchLimiter *rate.Limiter
+	recorder     recordingSink // nil = the Sink is none
 }
 
 // A Place says where in its stream a pull continues.
@@ -296,6 +297,7 @@ func (s *Source) setUp() error {
 			s.Metrics = NewMetrics(nil)
 		}
 		def(&s.Throttle, new(Throttle))
+		s.setUpRecorder()
 		s.client = s.newClient()
 		s.fetchLimiter = rate.NewLimiter(fetchRate, fetchBurst)
 		s.demand = newDemand(s.MaxPulls, s.MissRate, s.MissFor)

@@ -61,9 +61,9 @@ import (
 
 // commands stand in the order in which help lists them.
 var commands = cli.Commands{
-	runCommand, demoCommand, publishCommand, tailCommand, topCommand, topicsCommand, clusterCommand, healthCommand,
-	keyCommand, tokenCommand, revokeCommand, reloadCommand, historyCommand, checkCommand, feedCommand, configCommand,
-	conformCommand, versionCommand,
+	runCommand, demoCommand, publishCommand, tailCommand, topCommand, topicsCommand, traceCommand, clusterCommand,
+	healthCommand, keyCommand, tokenCommand, revokeCommand, reloadCommand, historyCommand, checkCommand, feedCommand,
+	configCommand, conformCommand, versionCommand,
 }
 
 func main() { commands.Main() }

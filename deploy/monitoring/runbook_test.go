@@ -36,13 +36,14 @@ func TestRunbookHasEachAlert(t *testing.T) {
 // The commands that ask a relay work, and have something to tell.
 func TestRunbookCommands(t *testing.T) {
 	s := newScene(t)
-	relay := s.member("a", "")
+	const token = "the-admin-token-of-this-test"
+	relay := s.member("a", "", "-set", "listen.admin_token="+token)
 	s.publish(relay, "scores/match-42")
 	commands := 0
 	for _, line := range regexp.MustCompile(`(?m)^(freshet|curl) .*`).FindAllString(readRunbook(t), -1) {
 		commands++
 		shell := exec.Command("sh", "-c", line)
-		shell.Env = append(os.Environ(), "FRESHET_ADMIN="+relay.URL("admin"))
+		shell.Env = append(os.Environ(), "FRESHET_ADMIN="+relay.URL("admin"), "FRESHET_ADMIN_TOKEN="+token)
 		if out, err := shell.CombinedOutput(); err != nil || len(out) == 0 {
 			t.Errorf("%s\n%v\n%s", line, err, out)
 		}

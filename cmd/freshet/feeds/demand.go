@@ -125,6 +125,7 @@ func (d *demand) connect(source *origin.Source) error {
 	source.Health = func(topic string, err error) { d.feeds.outages.set(err == nil, scope{source.Name, topic}) }
 	source.Throttle = d.feeds.throttles.of(source.Name)
 	source.MakeRoom = func(ctx context.Context) bool { return d.makeRoom(ctx, source) }
+	recordMessages(source)
 	return source.Check()
 }
 

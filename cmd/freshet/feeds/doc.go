@@ -15,6 +15,7 @@
 //	throttles.go      Retry-After, for all relays
 //	outages.go        freshet.source at every relay
 //	unconfigured.go   feeds that their owner lacks
+//	trace.go          a feed's part of "freshet trace"
 //	trial.go          "freshet feed try"
 //
 // The cluster gives a relay the charge of a feed, or of a topic, under an epoch. The relay pulls until the charge changes, or until

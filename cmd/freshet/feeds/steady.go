@@ -129,6 +129,7 @@ func (f *steadyFeed) connect(source *origin.Source) error {
 		f.reached = reached
 		f.change(func() { f.moved = &reached })
 	}
+	recordMessages(source)
 	return source.Check()
 }
 
@@ -215,6 +216,7 @@ func (f *steadyFeed) pullUnder(ctx context.Context, stop context.CancelFunc, epo
 	f.log.Info("feed pulled by this relay from now on", "resume", from.Cursor)
 	f.metrics.pulled.Inc()
 	defer f.metrics.pulled.Dec()
+	recorderOf(source).Forget() // it lacks what came while another relay pulled
 	f.pulled.Store(source)
 	defer f.pulled.Store(nil)
 

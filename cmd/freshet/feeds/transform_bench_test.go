@@ -35,9 +35,28 @@ func BenchmarkTransform(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
+// BenchmarkRecording compares the same CPU time with and without the recorder of traces.
+func BenchmarkRecording(b *testing.B) {
+	for name, settings := range map[string]string{
+		"mapping":   `each: data, event_key: "{sym}"`,
+		"transform": `transform: ".data[] | {key: .sym, data: .}"`,
+	} {
+		b.Run(name, func(b *testing.B) {
+			var with, without time.Duration
+			for b.Loop() {
+				without += pipelineCost(b, settings, 1)
+				with += pipelineCost(b, settings, 1, recordMessages)
+			}
+			b.ReportMetric(float64(with)/float64(without), "x-unrecorded")
+			b.ReportMetric(float64(with-without)/float64(b.N*benchItems), "added-ns/message")
+			b.ReportMetric(0, "ns/op")
+		})
+	}
+}
+
 const benchItems = 50_000
 
-func pipelineCost(b *testing.B, settings string, perMessage int) time.Duration {
+func pipelineCost(b *testing.B, settings string, perMessage int, prepare ...func(*origin.Source)) time.Duration {
 	var stream []byte
 	for i := range benchItems {
 		if i%perMessage == 0 {
@@ -59,6 +78,10 @@ func pipelineCost(b *testing.B, settings string, perMessage int) time.Duration {
 	ctx, stop := context.WithCancel(b.Context())
 	end := &benchEnds{stream: stream, stop: stop}
 	source.Transport, source.Sink, source.Store = end, end, end
+	source.Health = func(string, error) {}
+	for _, do := range prepare {
+		do(source)
+	}
 	cpu := func() time.Duration {
 		var u syscall.Rusage
 		syscall.Getrusage(syscall.RUSAGE_SELF, &u)
@@ -81,6 +104,8 @@ type benchEnds struct {
 }
 
 func (*benchEnds) Capabilities() origin.Capabilities { return origin.Capabilities{} }
+
+func (*benchEnds) ExpectRepeats(string) {}
 
 func (e *benchEnds) Dial(_ context.Context, r origin.Request) (origin.Reader, error) {
 	return origin.NewStreamReader(io.NopCloser(bytes.NewReader(e.stream)), origin.FormatSSE, r), nil

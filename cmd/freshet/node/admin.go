@@ -21,6 +21,7 @@ const adminTimeout = 5 * time.Second
 //	GET /                        the admin page, with its files below /assets/
 //	GET /topics                  the topics of the cluster, by prefix
 //	GET /top                     how busy the relays are
+//	GET /trace                   why a key's value is stale
 //	POST /revoke                 revokes tokens; see revocations
 //	POST /reload                 reads the configuration again
 //
@@ -31,6 +32,7 @@ func (n *Node) adminPages() http.Handler {
 	mux.HandleFunc("GET /assets/{file}", servePage)
 	mux.HandleFunc("GET /topics", n.serveTopics)
 	mux.HandleFunc("GET /top", n.serveTop)
+	mux.HandleFunc("GET /trace", n.serveTrace)
 	mux.HandleFunc("GET /cluster", n.serveCluster)
 	mux.HandleFunc("GET /cluster/topics/{topic...}", n.serveTopic)
 	mux.HandleFunc("POST /revoke", func(w http.ResponseWriter, r *http.Request) { n.revocations.ServeHTTP(w, r) })

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -46,6 +47,8 @@ type Node struct {
 	metrics *prometheus.Registry
 	dev     bool // anybody may publish
 	log     *slog.Logger
+
+	adminToken atomic.Pointer[string] // listen.admin_token; a reload replaces it
 }
 
 // Options are what a Node needs in addition to its configuration.
@@ -62,6 +65,7 @@ func Open(c *config.Config, o Options) (*Node, error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(buildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n := &Node{metrics: registry, dev: c.Dev && !c.Mirror.On(), log: o.Log}
+	n.adminToken.Store(new(c.Listen.AdminToken))
 	var errs [5]error
 	n.certificates, errs[0] = openCertificates(c.TLS, o.Log)
 	n.feeds, errs[1] = feeds.Open(c, o.Log, registry)
@@ -118,6 +122,7 @@ func (n *Node) openRelay(c *config.Config, pages http.Handler) (err error) {
 		wantedKeysQuestion: n.answerWantedKeys,
 		newKeysQuestion:    n.answerNewKeys,
 		topicListQuestion:  n.answerTopicList,
+		traceQuestion:      n.answerTrace,
 	}
 	n.rebalance(c)
 	err = n.feeds.Join(n.member.Node, n.relay)

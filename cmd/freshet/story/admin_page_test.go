@@ -50,8 +50,12 @@ func TestAdminPageWithToken(t *testing.T) {
 	step("views", "", `views.rows[1].cells[0].textContent == "chat/0 -> failing" && views.rows[1].cells[5].textContent.includes("<b>")`)
 	step("next page", `next.click()`, `catalog.rows.length == 4 && next.disabled`)
 	step("search", `search.value = "quo"; search.dispatchEvent(new Event("input"))`, `catalog.rows.length == 2`)
-	step("inspect", `catalog.querySelector("a").click()`, `inspector.open && state.rows[1].textContent == "AAPLold"`)
+	step("inspect", `catalog.querySelector("a").click()`, `inspector.open && /^AAPL\d+ sold$/.test(state.rows[1].textContent)`)
 	publish("quotes/a&b?key=AAPL", "<b>new</b>")
-	step("follow", "", `state.rows[1].textContent == "AAPL<b>new</b>" && state.rows.length == 2 && tail.rows.length == 3`)
+	step("follow", "", `/^AAPL\d+ s<b>new<\/b>$/.test(state.rows[1].textContent) && state.rows.length == 2 && tail.rows.length == 3`)
+	step("age", "Date.now = () => new Date().getTime() + 3600e3", `/^([2-9]|\d\d) s$/.test(state.rows[1].cells[1].textContent)`)
+	step("trace", `state.querySelector("button").click()`,
+		`tracer.open && cause.textContent.includes("Likely cause") && steps.querySelector("code").textContent == "<b>new</b>" && steps.children.length == 2`)
+	step("close the trace", `dismissTrace.click()`, `!tracer.open && inspector.open`)
 	step("sign out", `dismiss.click(); signOut.click()`, `!login.hidden && sessionStorage.length == 0`)
 }

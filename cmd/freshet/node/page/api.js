@@ -8,17 +8,35 @@ const timeout = 15_000;
 /** Aborted when the relay responds 401. All polling ends then. */
 export const session = new AbortController();
 
+/** How far the relay's clock is ahead of the browser's, in milliseconds. */
+let clockOffset = 0;
+
+/** The relay's time, by which ages are right even if the browser's clock is not. */
+export const relayTime = () => Date.now() + clockOffset;
+
+/**
+ * Moves relayTime into the second that a response names. It stays as it is while the clocks agree.
+ * @param {string | null} date the Date header @param {number} sent the browser's time of the request
+ */
+function adjustClock(date, sent) {
+  const second = Date.parse(date ?? "");
+  if (Number.isNaN(second)) return;
+  clockOffset = Math.min(Math.max(clockOffset, second - Date.now()), second + 1000 - sent);
+}
+
 /**
  * @param {string} path @param {Record<string, string>} [query]
  * @returns {Promise<unknown>} the JSON body; null after a 204
  */
 export async function get(path, query) {
   const token = sessionStorage.getItem(tokenKey);
+  const sent = Date.now();
   const response = await fetch(`${path}?${new URLSearchParams(query)}`, {
     headers: token ? { Authorization: `Bearer ${token}` } : {},
     cache: "no-store",
     signal: AbortSignal.timeout(timeout),
   });
+  adjustClock(response.headers.get("Date"), sent);
   if (response.status === 401) session.abort();
   if (response.ok) return response.status === 204 ? null : response.json();
   const problem = await response.json().catch(() => ({}));

@@ -1,11 +1,12 @@
 // The state and the newest events of the topic in the URL's fragment. Polling bounds the page's
 // work however fast the topic is, and a changed token takes effect at once.
 
-import { get, poll, session } from "./api.js";
-import { $, element, input, number, pill, table } from "./view.js";
+import { get, poll, relayTime, session } from "./api.js";
+import { openTrace } from "./tracer.js";
+import { $, duration, element, input, number, pill, table } from "./view.js";
 
 /**
- * @typedef {{id?: string, event?: string, key?: string, remove?: boolean, data?: string}} TopicEvent
+ * @typedef {{id?: string, event?: string, key?: string, remove?: boolean, data?: string, time?: string}} TopicEvent
  * @typedef {{events: TopicEvent[], more?: boolean, partial?: unknown, ended?: unknown, source?: unknown}} Page
  */
 
@@ -31,6 +32,7 @@ function open() {
   $("inspectorNotice").textContent = input("keys").value = "";
   $("contents").hidden = true;
   $("keys").oninput = () => follow(topic);
+  $("traceKey").onclick = () => openTrace(topic, input("keys").value.trim());
   dialog.showModal();
   follow(topic);
 }
@@ -44,7 +46,7 @@ function follow(topic) {
     return /** @type {Page | null} */ (page) ?? { events: [], ended: true };
   };
   stop();
-  stop = poll(interval, () => Promise.all([read("state"), read(`-${tailRows}`)]), show, message => {
+  stop = poll(interval, () => Promise.all([read("state"), read(`-${tailRows}`)]), pages => show(topic, pages), message => {
     $("inspectorNotice").textContent = `Cannot read this topic: ${message}`;
     $("contents").hidden = true;
   });
@@ -56,10 +58,13 @@ function follow(topic) {
   };
 }
 
-/** @param {[Page, Page]} pages */
-function show([state, tail]) {
+/** @param {string} topic @param {[Page, Page]} pages */
+function show(topic, [state, tail]) {
   const values = state.events.toSorted((a, b) => (a.key ?? "").localeCompare(b.key ?? ""));
-  table("state", ["Key", "Value"], values.map(e => [e.key ?? "–", data(e)]), "No state.");
+  table("state", ["Key", "Age", "Value"], values.map(e => [keyButton(e), age(e), data(e)]), "No state.");
+  $("state").onclick = ({ target }) => {
+    if (target instanceof HTMLButtonElement) openTrace(topic, target.value);
+  };
   table("tail", ["ID", "Type", "Key", "Data"],
     tail.events.toReversed().map(e => [e.id ?? "", e.event ?? "message", e.key ?? "–", data(e)]), "No events.");
   $("contents").hidden = false;
@@ -70,6 +75,19 @@ function show([state, tail]) {
     tail.source && "The topic's source is down.",
     tail.ended && "The topic has ended.",
   ].filter(Boolean).join(" ");
+}
+
+/** @param {TopicEvent} event */
+function keyButton({ key }) {
+  if (!key) return "–";
+  return Object.assign(element("button", key), { className: "link", value: key, title: `Trace ${key}` });
+}
+
+/** In whole seconds, as precise as the relay's clock is known. @param {TopicEvent} event */
+function age({ time }) {
+  if (!time) return "–";
+  const seconds = Math.floor(Math.max(0, relayTime() - Date.parse(time)) / 1000);
+  return seconds < 60 ? `${seconds} s` : duration(seconds);
 }
 
 /** @param {TopicEvent} event */

@@ -11,6 +11,7 @@ session.signal.addEventListener("abort", () => {
   sessionStorage.removeItem(tokenKey);
   $("dashboard").hidden = $("health").hidden = $("signOut").hidden = true;
   $("inspector").remove();
+  $("tracer").remove();
   $("login").hidden = false;
   $("token").focus();
 });

@@ -1,0 +1,162 @@
+package trace
+
+import (
+	"fmt"
+	"strings"
+)
+
+// A Cause is the likely reason why a value is stale.
+type Cause struct {
+	Code Code   `json:"code"`
+	Text string `json:"text"` // whole sentences, with the evidence and what remains open
+}
+
+// A Code names a kind of cause. docs/reference/admin.md explains each.
+type Code string
+
+// The codes.
+const (
+	None        Code = "none"
+	Unknown     Code = "unknown"
+	Provider    Code = "provider"
+	Publisher   Code = "publisher"
+	Transform   Code = "transform"
+	Withheld    Code = "withheld"
+	Gap         Code = "gap"
+	FeedDown    Code = "feed_down"
+	FeedLag     Code = "feed_lag"
+	NotPulled   Code = "not_pulled"
+	NoDemand    Code = "demand"
+	ViewLag     Code = "view_lag"
+	ViewDelay   Code = "view_delay"
+	Removed     Code = "removed"
+	Evicted     Code = "evicted"
+	Ended       Code = "ended"
+	Replication Code = "replication"
+	Upstream    Code = "upstream"
+)
+
+const (
+	// freshFor is the age up to which a value needs no explanation.
+	freshFor Seconds = 5
+	// noticeableLag is above what commits, the relays' clock skew and the trace itself take.
+	noticeableLag Seconds = 2
+)
+
+func causef(code Code, format string, args ...any) Cause {
+	return Cause{code, fmt.Sprintf(format, args...)}
+}
+
+// and returns the cause with a further sentence.
+func (c Cause) and(format string, args ...any) Cause {
+	c.Text += " " + fmt.Sprintf(format, args...)
+	return c
+}
+
+// causeOf returns the first cause on the way from the viewer to the origin.
+func causeOf(steps []Step, missing []string) Cause {
+	var c Cause
+	if s := &steps[0]; len(s.Behind) > 0 {
+		c = causef(Replication, "Replication is behind: %s has had the value for %v, and viewers at %s do not have it yet.",
+			s.Relay, s.Value.Age, strings.Join(s.Behind, ", "))
+	} else {
+		c = causeFrom(steps, len(missing) == 0)
+	}
+	if len(missing) > 0 {
+		return c.and("The trace may be incomplete: no response from %s (unreachable, or an older release).", strings.Join(missing, ", "))
+	}
+	return c
+}
+
+// causeFrom explains the first step. complete says that all relays have responded.
+func causeFrom(steps []Step, complete bool) Cause {
+	s := &steps[0]
+	switch {
+	case s.IsMirror:
+		return mirrorCause(s)
+	case s.has(MarkEnded):
+		return causef(Ended, "The topic %s has ended, and gets no more events.", s.Topic)
+	case !s.IsOwner && !complete:
+		return causef(Unknown, "No relay that responded owns %s.", s.Topic)
+	case s.View != nil:
+		return viewCause(s, steps[1:], complete)
+	case len(s.Feeds) > 0:
+		return feedsCause(s, complete)
+	}
+	return publisherCause(s)
+}
+
+func mirrorCause(s *Step) Cause {
+	const advice = "Run the trace at a relay of the cluster to follow it further."
+	switch {
+	case s.Relay == "":
+		return causef(Upstream, "This is a mirror, and it has no copy of %s, since no viewer here asks for it or its upstream refuses it. %s", s.Topic, advice)
+	case s.has(MarkEnded):
+		return causef(Ended, "The topic %s has ended, and gets no more events.", s.Topic)
+	case s.has(MarkSourceDown):
+		return causef(Upstream, "This is a mirror: either it is cut off from its upstream, or the source is down there. %s", advice)
+	}
+	return causef(Upstream, "This is a mirror, which knows only its own copy. %s", advice)
+}
+
+func publisherCause(s *Step) Cause {
+	if s.LastEvent == nil {
+		return causef(Publisher, "No event has been published to %s, or the relays have forgotten the topic. No feed or view writes to it.", s.Topic)
+	}
+	if s.isFresh() && !s.isSilent() {
+		return s.noFault()
+	}
+	if c, ok := s.absence(); ok {
+		return c
+	}
+	if *s.LastEvent < freshFor && !s.isSilent() {
+		return causef(Publisher, "The publisher has %s, although %s had another event %v ago.", s.notSent(), s.Topic, *s.LastEvent)
+	}
+	c := causef(Publisher, "The publisher is silent: %s has had no event for %v.", s.Topic, *s.LastEvent)
+	if s.Value == nil && s.Key != "" {
+		c = c.and("The topic has no key %q.", s.Key)
+	}
+	if s.isSilent() {
+		return c.and("That is beyond its event_timeout of %v, so viewers are told that the source is down.", s.EventTimeout)
+	}
+	return c.and("It may have stopped, have its requests refused, or have nothing new to send.")
+}
+
+// subject names what is traced.
+func (s *Step) subject() string {
+	if s.Key == "" {
+		return "an event for " + s.Topic
+	}
+	return fmt.Sprintf("%q", s.Key)
+}
+
+func (s *Step) notSent() string {
+	if s.Value == nil {
+		return fmt.Sprintf("not sent %s, as far as the topic retains", s.subject())
+	}
+	return fmt.Sprintf("not sent %s for %v", s.subject(), s.Value.Age)
+}
+
+// isFresh reports whether the step has a value that needs no explanation.
+func (s *Step) isFresh() bool {
+	return s.Value != nil && !s.Value.IsRemoval && s.Value.Age < freshFor && !s.has(MarkGap)
+}
+
+func (s *Step) noFault() Cause {
+	return causef(None, "No fault found: the value in %s is %v old.", s.Topic, s.Value.Age)
+}
+
+// absence explains a key that was removed, or that the state may have lost.
+func (s *Step) absence() (_ Cause, ok bool) {
+	switch {
+	case s.Value == nil && s.Key != "" && s.has(MarkLostKeys):
+		return causef(Evicted, "The state of %s has lost keys, and %q may be one of them; else it was never sent. Check the topic's keys and bytes, and limits.memory.",
+			s.Topic, s.Key), true
+	case s.Value == nil || !s.Value.IsRemoval:
+		return Cause{}, false
+	case s.KeyTTL > 0:
+		return causef(Removed, "The key was removed from %s %v ago: by its source, or because it had no update within key_ttl (%v).",
+			s.Topic, s.Value.Age, s.KeyTTL), true
+	}
+	return causef(Removed, "The key was removed from %s %v ago, and has not been sent since.", s.Topic, s.Value.Age), true
+}

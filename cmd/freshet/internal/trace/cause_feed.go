@@ -1,0 +1,192 @@
+package trace
+
+import (
+	"cmp"
+	"slices"
+)
+
+// feedsCause explains a topic that feeds write to. Of several, it takes those that are known to have
+// the key, if any are, and of their causes the first fault of the relays.
+func feedsCause(s *Step, complete bool) Cause {
+	feeds := slices.DeleteFunc(slices.Clone(s.Feeds), func(f Feed) bool { return f.LastItem == nil && len(f.Misses) == 0 })
+	isAmbiguous := len(feeds) != 1 && len(s.Feeds) > 1
+	if len(feeds) == 0 {
+		feeds = s.Feeds
+	}
+	var causes []Cause
+	for i := range feeds {
+		causes = append(causes, feedCause(s, &feeds[i], complete))
+	}
+	isFault := func(c Cause) bool { return c.Code != Provider && c.Code != None && c.Code != NoDemand }
+	c := causes[max(0, slices.IndexFunc(causes, isFault))]
+	if isAmbiguous && c.Code != None {
+		return c.and("%d feeds write to %s, and the key may be another one's.", len(s.Feeds), s.Topic)
+	}
+	return c
+}
+
+func feedCause(s *Step, f *Feed, complete bool) Cause {
+	if f.Relay == "" {
+		return notPulledCause(s, f, complete)
+	}
+	if c, ok := demandCause(s, f); ok {
+		return c
+	}
+	miss := f.newestMiss(s)
+	// A feed whose messages no longer yield events can be down for that reason.
+	if f.Status != "up" && (miss == nil || miss.Age > f.DownFor || miss.Reason == reasonFailure) {
+		return causef(FeedDown, "The feed %s has not been working for %v: %s", f.Name, f.DownFor, cmp.Or(f.Error, "it is still connecting."))
+	}
+	if f.Status == "up" && f.Lag >= noticeableLag {
+		return causef(FeedLag, "The feed %s is %v behind its provider: messages arrive faster than %s transforms and commits them.", f.Name, f.Lag, f.Relay)
+	}
+	if miss != nil {
+		return missCause(s, f, miss)
+	}
+	if s.isFresh() {
+		return s.noFault()
+	}
+	if c, ok := s.absence(); ok {
+		return c
+	}
+	if f.LastItem != nil && (s.Value == nil || s.Value.Age-*f.LastItem >= noticeableLag) {
+		return uncommittedCause(s, f)
+	}
+	if s.has(MarkGap) {
+		c := causef(Gap, "The value precedes a gap in the feed %s, and the provider has sent no whole value for it since. An update may have been lost.", f.Name)
+		return f.withLimits(s, c)
+	}
+	if f.Poll > 0 && s.Value != nil && s.Value.Age < f.Poll+noticeableLag {
+		return s.noFault().and("The feed %s polls every %v.", f.Name, f.Poll)
+	}
+	return providerCause(s, f)
+}
+
+func notPulledCause(s *Step, f *Feed, complete bool) Cause {
+	switch {
+	case !complete:
+		return causef(Unknown, "No relay that responded pulls the feed %s.", f.Name)
+	case !f.IsTemplate:
+		return causef(NotPulled, "No relay pulls the feed %s. Its origin has ended it, it is moving to another relay, or the relay in charge lacks it.", f.Name)
+	case f.Error != "":
+		return causef(NotPulled, "The template feed %s does not pull %s. Its last attempt ended with: %s", f.Name, s.Topic, f.Error)
+	}
+	return causef(NotPulled, "The template feed %s does not pull %s. It does so only while that topic has a viewer; views and traces do not count.", f.Name, s.Topic)
+}
+
+func demandCause(s *Step, f *Feed) (_ Cause, ok bool) {
+	switch f.Demand {
+	case DemandRefused:
+		return causef(NoDemand, "The feed %s does not subscribe to %q: demand.allow does not match it.", f.Name, s.Key), true
+	case DemandWaiting:
+		return causef(NoDemand, "The feed %s has not subscribed to %q: demand.max_keys is reached, and the key waits for a place.", f.Name, s.Key), true
+	case DemandUnwanted:
+		return causef(NoDemand, "The feed %s has not subscribed to %q: no viewer names it in keys, or only one that is beyond its share of demand.max_keys.",
+			f.Name, s.Key), true
+	case DemandPending:
+		return causef(NoDemand, "The feed %s has a place for %q, but has not asked the provider for it yet.", f.Name, s.Key), f.Status == "up"
+	}
+	return Cause{}, false
+}
+
+// newestMiss returns the message that best explains why the value is not newer, or nil. An error or a
+// withheld patch says more than a later message without output.
+func (f *Feed) newestMiss(s *Step) (found *Message) {
+	for i := range f.Misses {
+		m := &f.Misses[i]
+		// A value's commit follows the messages that arrived with it.
+		followsValue := s.Value == nil || m.Age < s.Value.Age || f.LastItem != nil && m.Age < s.Value.Age+noticeableLag
+		// Withheld patches may have been published since, with a gap.
+		isOwed := m.Reason == ReasonWithheld && s.has(MarkGap)
+		switch {
+		case m.IsSuperseded || !followsValue && !isOwed:
+		case m.isFault():
+			return m
+		case found == nil:
+			found = m
+		}
+	}
+	return found
+}
+
+// currentMisses counts those since the key's last item.
+func (f *Feed) currentMisses() (n int) {
+	for _, m := range f.Misses {
+		if !m.IsSuperseded {
+			n++
+		}
+	}
+	return n
+}
+
+// Reasons of freshet_origin_dropped_events_total.
+const (
+	reasonFailure  = "fail"
+	reasonSkipped  = "skip"
+	reasonUnmapped = "unmapped"
+)
+
+// isFault reports whether the message was lost, and not just left out.
+func (m *Message) isFault() bool {
+	return !slices.Contains([]string{ReasonNoOutput, ReasonOtherKeys, reasonSkipped, reasonUnmapped}, m.Reason)
+}
+
+func missCause(s *Step, f *Feed, m *Message) Cause {
+	switch {
+	case m.Reason == ReasonWithheld:
+		return causef(Withheld, "The feed %s withholds patches for %s, last %v ago: its value precedes a gap or was lost. "+
+			"It needs a whole value or a snapshot from the provider.", f.Name, s.subject(), m.Age)
+	case m.Reason == reasonFailure:
+		return causef(Provider, "The provider of the feed %s sent an error that mentions the key %v ago: %s", f.Name, m.Age, m.Error)
+	case m.Reason == ReasonTransform:
+		return causef(Transform, "The transform of the feed %s failed %v ago on a message that mentions the key: %s", f.Name, m.Age, m.Error)
+	case m.isFault():
+		return causef(Transform, "The feed %s dropped data %v ago from a message that mentions the key: %s", f.Name, m.Age, m.Error)
+	case s.isFresh():
+		return s.noFault().and("A newer message mentions the key, and gave no item for it.")
+	case f.currentMisses() == 1 && (s.Value == nil || s.has(MarkGap)): // as after each new subscription
+		return causef(Unknown, "One message of the feed %s, %v ago, mentions the key and gave no item for it. If it only confirms a subscription, "+
+			"the provider has sent no update. If it is one, the transform or mapping drops it.", f.Name, m.Age)
+	}
+	return causef(Transform, "The transform or mapping of the feed %s made no item for the key of a message that mentioned it %v ago. "+
+		"If that message is no update of the key, the provider has sent none.", f.Name, m.Age)
+}
+
+// uncommittedCause explains an item that is newer than the value.
+func uncommittedCause(s *Step, f *Feed) Cause {
+	if f.Poll > 0 && s.Value != nil {
+		return causef(Provider, "The provider's value has not changed for %v. The feed %s got it again %v ago, and publishes only changes.", s.Value.Age, f.Name, *f.LastItem)
+	}
+	return causef(Unknown, "The feed %s made an item for the key %v ago, which %s lacks. It may have been dropped as a repeat, refused, or evicted since.",
+		f.Name, *f.LastItem, s.Topic)
+}
+
+func providerCause(s *Step, f *Feed) Cause {
+	if m := f.Latest; m != nil && m.Reason == ReasonTransform {
+		return causef(Transform, "The transform of the feed %s failed on its newest message, %v ago, which may or may not be about the key: %s", f.Name, m.Age, m.Error)
+	}
+	c := causef(Provider, "The provider has %s.", s.notSent())
+	switch {
+	case f.LastEvent == nil || *f.LastEvent < freshFor && s.LastEvent == nil:
+		c = c.and("The feed %s is up.", f.Name)
+	case *f.LastEvent < freshFor:
+		c = c.and("The feed %s is up, and had another event %v ago.", f.Name, *f.LastEvent)
+	default:
+		c = c.and("The feed %s is connected, but has had no event at all for %v.", f.Name, *f.LastEvent)
+	}
+	if f.Latest != nil {
+		c = c.and("Its newest message gave no item: a heartbeat, or a format that the feed does not match.")
+	}
+	return f.withLimits(s, c)
+}
+
+// withLimits says where a claim about the provider rests on less than the value's whole age.
+func (f *Feed) withLimits(s *Step, c Cause) Cause {
+	if f.KeptAll == nil || s.Value != nil && s.Value.Age <= *f.KeptAll {
+		return c
+	}
+	if *f.Kept-*f.KeptAll < noticeableLag {
+		return c.and("The feed's messages are known only for the last %v, so it may have dropped an earlier one.", *f.KeptAll)
+	}
+	return c.and("Messages without items are known for the last %v and others for %v, so the feed may have dropped an earlier one.", *f.Kept, *f.KeptAll)
+}

@@ -1,0 +1,99 @@
+package trace
+
+import (
+	"strings"
+	"time"
+
+	"freshet/ringbuf"
+)
+
+const (
+	maxValueBytes = 2000
+	// mostControls is how many control events Newest looks past.
+	mostControls = 100
+)
+
+// A Log is a topic at one relay.
+type Log struct {
+	Ring         *ringbuf.Ring
+	HasEnded     bool
+	IsDown       bool // a feed or an upstream is reported as down
+	EventTimeout time.Duration
+	KeyTTL       time.Duration
+}
+
+// Findings are what one relay knows about a Query.
+type Findings struct {
+	Copy *Copy `json:"copy,omitempty"` // nil = the relay does not have the topic
+	// Head is the sequence of the copy's newest event, and Seq that of the value.
+	Head uint64 `json:"head,omitempty"`
+	Seq  uint64 `json:"seq,omitempty"`
+	// IsFed says that a feed has written to the topic.
+	IsFed bool `json:"fed,omitempty"`
+
+	Views []View `json:"views,omitempty"`
+	Feeds []Feed `json:"feeds,omitempty"`
+}
+
+// Read returns the findings in a log. The caller names the relay.
+func (l Log) Read(key string) Findings {
+	c := &Copy{EventTimeout: SecondsOf(l.EventTimeout), KeyTTL: SecondsOf(l.KeyTTL)}
+	found := Findings{Copy: c, Head: l.Ring.Head().Seq}
+	if e, ok := Newest(l.Ring, key); ok {
+		c.Value, found.Seq = ValueOf(&e), e.At.Seq
+	}
+	if last := l.Ring.LastEvent(); !last.IsZero() {
+		c.LastEvent = new(Since(last))
+	}
+	if key != "" && l.Ring.Outdated(ringbuf.NewKeySet([]string{key}, nil).Filter()) {
+		c.Marks = append(c.Marks, MarkGap)
+	}
+	if l.Ring.Partial() || l.Ring.Outdated(nil) {
+		c.Marks = append(c.Marks, MarkPartial)
+	}
+	if l.Ring.Partial() {
+		c.Marks = append(c.Marks, MarkLostKeys)
+	}
+	if l.IsDown || c.isSilent() && !l.HasEnded {
+		c.Marks = append(c.Marks, MarkSourceDown)
+	}
+	if l.HasEnded {
+		c.Marks = append(c.Marks, MarkEnded)
+	}
+	return found
+}
+
+// isSilent reports whether the topic is past its event_timeout.
+func (c *Copy) isSilent() bool {
+	return c.EventTimeout > 0 && c.LastEvent != nil && *c.LastEvent >= c.EventTimeout
+}
+
+// Newest returns a key's newest event, which may be its removal. For the key "" it returns the newest
+// that is no control event.
+func Newest(ring *ringbuf.Ring, key string) (ringbuf.Event, bool) {
+	if key != "" {
+		return ring.Newest(key)
+	}
+	head := ring.Head().Seq
+	for back := uint64(1); back <= min(head, mostControls); back++ {
+		at := ringbuf.CursorAfter(head - back)
+		e, _, ok := ring.Step(&at)
+		if !ok || !ringbuf.IsControl(e.Body) {
+			return e, ok
+		}
+	}
+	return ringbuf.Event{}, false
+}
+
+// ValueOf returns the beginning of an event's data, and its age.
+func ValueOf(e *ringbuf.Event) *Value {
+	data := ringbuf.DataOf(e.Body)
+	_, removed := ringbuf.KeyOf(e.Body)
+	return &Value{
+		Data:      strings.ToValidUTF8(string(data[:min(len(data), maxValueBytes)]), ""),
+		IsCut:     len(data) > maxValueBytes,
+		IsRemoval: removed,
+		Time:      e.Commit.UTC(),
+		Age:       Since(e.Commit),
+	}
+}

@@ -1,0 +1,99 @@
+package trace
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+)
+
+func valueAged(age Seconds) *Value {
+	return &Value{Age: age, Time: time.Unix(1e9-int64(age), 0)}
+}
+
+// owned returns the findings of an owner whose value has this age, while its topic has other events.
+func owned(age Seconds, marks ...Mark) Findings {
+	c := &Copy{Relay: "a", IsOwner: true, Value: valueAged(age), LastEvent: new(Seconds(0)), Marks: marks}
+	return Findings{Copy: c, Head: 9, Seq: 9, IsFed: true}
+}
+
+func (f Findings) fedBy(feed Feed) Findings {
+	feed.Name, feed.Relay = "f", "a"
+	if feed.Status == "" {
+		feed.Status = "up"
+	}
+	f.Feeds = append(f.Feeds, feed)
+	return f
+}
+
+func (f Findings) derivedBy(view View) Findings {
+	view.Name, view.Relay, view.Source, view.SourceKey = "v", "a", "source", "k"
+	f.Views = []View{view}
+	return f
+}
+
+func missed(reason string, ages ...Seconds) (r Recording) {
+	for _, age := range ages {
+		r.Misses = append(r.Misses, Message{Reason: reason, Age: age})
+	}
+	return r
+}
+
+func TestCauses(t *testing.T) {
+	follower := Findings{Copy: &Copy{Relay: "b", Value: valueAged(90)}, Head: 3, Seq: 3}
+	unfed := owned(60)
+	unfed.IsFed = false
+	short := Recording{Kept: new(Seconds(3)), KeptAll: new(Seconds(3))}
+	for name, c := range map[string]struct {
+		at, source, atOther Findings
+		missing             []string
+		code                Code
+		text                string
+	}{
+		"fresh":                     {at: owned(1).fedBy(Feed{}), code: None},
+		"fresh, other kinds skip":   {at: owned(1).fedBy(Feed{Recording: missed(ReasonNoOutput, 0)}), code: None, text: "A newer message"},
+		"miss before the value":     {at: owned(60).fedBy(Feed{Recording: missed(ReasonNoOutput, 70)}), code: Provider},
+		"miss after the value":      {at: owned(60).fedBy(Feed{Recording: missed(ReasonNoOutput, 50)}), code: Transform},
+		"one notice after a gap":    {at: owned(60, MarkGap).fedBy(Feed{Recording: missed(ReasonNoOutput, 50)}), code: Unknown},
+		"short memory is admitted":  {at: owned(60).fedBy(Feed{Recording: short}), code: Provider, text: "only for the last 3s"},
+		"gap":                       {at: owned(60, MarkGap).fedBy(Feed{}), code: Gap},
+		"withheld, then published":  {at: owned(1, MarkGap).fedBy(Feed{Recording: missed(ReasonWithheld, 9)}), code: Withheld},
+		"down":                      {at: owned(60).fedBy(Feed{Status: "down", DownFor: 20, Error: "401", Recording: missed(ReasonNoOutput, 30)}), code: FeedDown, text: "401"},
+		"down since nothing maps":   {at: owned(60).fedBy(Feed{Status: "down", DownFor: 20, Recording: missed(ReasonNoOutput, 1)}), code: Transform},
+		"feed lags":                 {at: owned(0).fedBy(Feed{Lag: 8}), code: FeedLag},
+		"poll repeats":              {at: owned(60).fedBy(Feed{Poll: 5, Recording: Recording{LastItem: new(Seconds(1))}}), code: Provider, text: "not changed"},
+		"before the next poll":      {at: owned(40).fedBy(Feed{Poll: 60}), code: None},
+		"publisher below a prefix":  {at: unfed.fedBy(Feed{IsShared: true}), code: Publisher, text: `not sent "k" for 1m0s`},
+		"ended":                     {at: owned(60, MarkEnded), code: Ended},
+		"follower behind":           {at: owned(4), atOther: follower, code: Replication, text: "viewers at b"},
+		"follower just behind":      {at: owned(0), atOther: follower, code: None},
+		"owner is older":            {atOther: follower, missing: []string{"old"}, code: Unknown, text: "no response from old"},
+		"puller is older":           {at: Findings{Copy: owned(60).Copy, Feeds: []Feed{{Name: "f"}}}, missing: []string{"old"}, code: Unknown},
+		"backlog":                   {at: owned(0).derivedBy(View{Lag: 30, Input: valueAged(20)}), source: owned(20), code: ViewLag},
+		"lag of other keys":         {at: owned(600).derivedBy(View{Lag: 30, Input: valueAged(601)}), source: owned(601), code: Publisher},
+		"delay":                     {at: owned(0).derivedBy(View{Delay: 900, Input: valueAged(1)}), source: owned(1), code: ViewDelay},
+		"delay has passed":          {at: owned(100).derivedBy(View{Delay: 900, Input: valueAged(1000)}), source: owned(1000), code: Publisher},
+		"every":                     {at: owned(20).derivedBy(View{Every: 30, Input: valueAged(1)}), source: owned(1), code: ViewDelay},
+		"output lacks it, no lag":   {at: owned(60).derivedBy(View{Input: valueAged(30)}), source: owned(30), code: Unknown},
+		"clock skew is no evidence": {at: owned(31).derivedBy(View{Input: valueAged(30)}), source: owned(30), code: Publisher},
+	} {
+		got := Follow(t.Context(), Query{Topic: "t", Key: "k"}, func(_ context.Context, q Query) (map[string]Findings, []string) {
+			if q.Topic == "source" {
+				return map[string]Findings{"a": c.source}, c.missing
+			}
+			return map[string]Findings{"a": c.at, "b": c.atOther}, c.missing
+		}).Cause
+		if got.Code != c.code || !strings.Contains(got.Text, c.text) {
+			t.Errorf("%s: got %+v, want %s with %q", name, got, c.code, c.text)
+		}
+	}
+}
+
+func TestFollowEndsInACycle(t *testing.T) {
+	got := Follow(t.Context(), Query{Topic: "source", Key: "k"}, func(context.Context, Query) (map[string]Findings, []string) {
+		return map[string]Findings{"a": owned(1).derivedBy(View{})}, nil
+	})
+	if len(got.Steps) != maxSteps || got.Cause.Code != Unknown {
+		t.Errorf("%d steps, %+v", len(got.Steps), got.Cause)
+	}
+}

@@ -1,0 +1,143 @@
+package trace
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"time"
+)
+
+const (
+	maxMisses = 5
+	// cutMargin is dropped from the end of a message that was cut, where half a secret may stand.
+	cutMargin = 4 << 10
+)
+
+// A Redactor removes a feed's secrets.
+type Redactor struct {
+	Message func(string) string
+	Error   func(string) string // it also bounds the text
+}
+
+// A recorded is a copy of an entry, with its parts.
+type recorded struct {
+	entry
+	text, err string
+	items     []item
+}
+
+// A search is a Query, prepared for a Recorder.
+type search struct {
+	topic, key uint32
+	anyKey     bool   // the query has none
+	word       string // "" = messages cannot be told apart
+	// name is the last segment of the topic, if other topics of the feed have the same key. A message
+	// must then mention it, too.
+	name   string
+	redact Redactor
+}
+
+// Search returns what the messages say about a key.
+func (r *Recorder) Search(q Query, redact Redactor) Recording {
+	messages, lossySince, wholeSince := r.snapshot()
+	found := Recording{Kept: new(Since(lossySince)), KeptAll: new(min(Since(lossySince), Since(wholeSince)))}
+	s := search{topic: hash(q.Topic), key: hash(q.Key), anyKey: q.Key == "", word: cmp.Or(q.Key, q.Word), redact: redact}
+	messages = slices.DeleteFunc(messages, func(m recorded) bool { return m.topic != s.topic && m.topic != hash("") })
+	if slices.ContainsFunc(messages, s.hasKeyElsewhere) {
+		s.name = path.Base(q.Topic)
+	}
+	for i := range messages {
+		m := &messages[i]
+		reason, isPassed := s.judge(m)
+		switch {
+		case isPassed && found.LastItem == nil:
+			found.LastItem = new(Since(m.at))
+		case reason != "" && len(found.Misses) < maxMisses:
+			miss := s.excerpt(m, reason)
+			miss.IsSuperseded = found.LastItem != nil
+			found.Misses = append(found.Misses, miss)
+		case i == 0 && len(m.items) == 0:
+			found.Latest = new(s.excerpt(m, cmp.Or(m.reason, ReasonNoOutput)))
+		}
+	}
+	return found
+}
+
+// snapshot returns all messages, the newest first. The feed waits only while the pages are copied.
+func (r *Recorder) snapshot() (messages []recorded, lossySince, wholeSince time.Time) {
+	r.mu.Lock()
+	pages := []page{r.lossy.older, r.lossy.newer, r.whole.older, r.whole.newer}
+	for i, p := range pages {
+		pages[i] = page{slices.Clone(p.entries), slices.Clone(p.items), slices.Clone(p.text)}
+	}
+	lossySince, wholeSince = r.lossy.since, r.whole.since
+	r.mu.Unlock()
+	for _, p := range pages {
+		text := string(p.text)
+		for _, e := range p.entries {
+			messages = append(messages, recorded{e, text[e.start:e.errorAt], text[e.errorAt:e.end], p.items[e.firstItem:e.itemsEnd]})
+		}
+	}
+	slices.Reverse(messages)
+	slices.SortStableFunc(messages, func(a, b recorded) int { return b.at.Compare(a.at) })
+	return messages, lossySince, wholeSince
+}
+
+func (s *search) hasKey(it item) bool { return s.anyKey || it.key == s.key }
+
+func (s *search) hasKeyElsewhere(m recorded) bool {
+	return slices.ContainsFunc(m.items, func(it item) bool { return s.hasKey(it) && it.topic != s.topic })
+}
+
+// judge returns why a message about the key gave no item for it, or whether it gave one. For any other
+// message it returns neither.
+func (s *search) judge(m *recorded) (reason string, isPassed bool) {
+	if s.anyKey && s.word != "" && !Mentions(m.text, s.word) {
+		return "", false
+	}
+	for _, it := range slices.Backward(m.items) {
+		switch {
+		case it.topic != s.topic || !s.hasKey(it):
+		case it.outcome == passed:
+			return "", true
+		case it.outcome == withheld:
+			return ReasonWithheld, false
+		default:
+			return m.reason, false
+		}
+	}
+	if m.hasOtherItems || !s.isMentioned(m) {
+		return "", false
+	}
+	if len(m.items) > 0 { // a drop may be another item's, so it is no reason
+		return ReasonOtherKeys, false
+	}
+	return cmp.Or(m.reason, ReasonNoOutput), false
+}
+
+// isMentioned asks for more from a message that has yielded other items, since it is likely to be about those.
+func (s *search) isMentioned(m *recorded) bool {
+	has := Mentions
+	if len(m.items) > 0 {
+		has = hasString
+	}
+	switch {
+	case s.word == "":
+		return s.name != "" && has(m.text, s.name)
+	case s.name == "":
+		return has(m.text, s.word)
+	}
+	return has(m.text, s.word) && has(m.text, s.name)
+}
+
+func (s *search) excerpt(m *recorded, reason string) Message {
+	text := redactCredentials(s.redact.Message(m.text)) // before the excerpt, which could have half a secret
+	if m.isCut {
+		text = text[:max(0, len(text)-cutMargin)]
+	}
+	excerpt := Message{Text: Excerpt(text, cmp.Or(s.word, s.name)), Age: Since(m.at), Reason: reason}
+	if m.err != "" && reason != ReasonWithheld {
+		excerpt.Error = s.redact.Error(redactCredentials(m.err))
+	}
+	return excerpt
+}

@@ -1,0 +1,130 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/subtle"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"freshet/cluster"
+	"freshet/cmd/freshet/internal/trace"
+	"freshet/origin/sse"
+	"freshet/ringbuf"
+)
+
+const traceQuestion = "trace"
+
+// serveTrace responds with the trace of a key.
+func (n *Node) serveTrace(w http.ResponseWriter, r *http.Request) {
+	if !n.hasAdminToken(r) {
+		writeProblem(w, http.StatusForbidden, "a trace shows values of private topics, so the admin listener serves it only if listen.admin_token is set")
+		return
+	}
+	q, err := trace.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		writeProblem(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), adminTimeout)
+	defer cancel()
+	result := trace.Follow(ctx, q, func(_ context.Context, q trace.Query) (map[string]trace.Findings, []string) {
+		return n.askFindings(r.Context(), q) // a step that has begun is completed
+	})
+	if result.IsOfNothing() {
+		writeProblem(w, http.StatusNotFound, "no relay has the topic "+q.Topic+", and no feed or view writes to it; \"freshet topics\" lists the topics")
+		return
+	}
+	writeJSON(w, http.StatusOK, result)
+}
+
+// hasAdminToken reports whether a token is configured, and the request has it. The relay lets all
+// requests pass if there is none.
+func (n *Node) hasAdminToken(r *http.Request) bool {
+	token := *n.adminToken.Load()
+	_, sent, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	return token != "" && subtle.ConstantTimeCompare([]byte(strings.TrimSpace(sent)), []byte(token)) == 1
+}
+
+// askFindings is a trace.Ask. All relays look at the same time, so that their ages compare.
+func (n *Node) askFindings(ctx context.Context, q trace.Query) (map[string]trace.Findings, []string) {
+	own := make(chan *trace.Findings, 1)
+	go func() { own <- n.findings(ctx, q) }()
+	all := map[string]trace.Findings{}
+	peers := n.member.PeerNames()
+	if len(peers) > 0 {
+		all = cluster.Ask[trace.Findings](ctx, n.member.Node, func(string) string { return traceQuestion + "/" + q.Encode() })
+	}
+	if found := <-own; found != nil {
+		all[n.traceName()] = *found
+	}
+	missing := slices.DeleteFunc(append(peers, n.traceName()), func(name string) bool {
+		_, responded := all[name]
+		return responded
+	})
+	return all, missing
+}
+
+// traceName is what traces call this relay. A single one has the same name in GET /top.
+func (n *Node) traceName() string {
+	if n.member.Alone {
+		return "relay"
+	}
+	return n.member.Name
+}
+
+func (n *Node) answerTrace(query string) any {
+	q, err := trace.ParseQuery(query)
+	if err != nil {
+		return nil
+	}
+	if found := n.findings(context.Background(), q); found != nil {
+		return found
+	}
+	return nil
+}
+
+// findings returns what this relay knows; nil = it is starting, stopping or stuck.
+func (n *Node) findings(ctx context.Context, q trace.Query) *trace.Findings {
+	if n.mirror != nil {
+		return n.mirrorFindings(q)
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	log, inspectErr := n.member.Inspect(ctx, sse.LogName(q.Topic))
+	status, _, statusErr := n.member.Topic(ctx, sse.LogName(q.Topic))
+	if cmp.Or(inspectErr, statusErr) != nil {
+		return nil
+	}
+	var found trace.Findings
+	if log.Ring != nil {
+		found = n.readLog(q, log.Ring, !log.Ended.IsZero())
+		found.Copy.IsOwner = status.Owner == n.member.Name
+		found.IsFed = len(log.Feeds) > 0
+	}
+	found.Feeds = n.feeds.Trace(q, n.traceName())
+	found.Views = n.views.Trace(ctx, q, n.traceName())
+	return &found
+}
+
+// mirrorFindings has only the mirror's copy: a mirror holds no credential for its upstream's admin listener.
+func (n *Node) mirrorFindings(q trace.Query) *trace.Findings {
+	found := trace.Findings{Copy: &trace.Copy{}}
+	// A name sorts before all others that begin with it.
+	if topics := n.mirror.Topics(q.Topic, "", 1); len(topics) == 1 && topics[0].Name == q.Topic {
+		found = n.readLog(q, topics[0].Ring, topics[0].Ended)
+	}
+	found.Copy.IsMirror = true
+	return &found
+}
+
+func (n *Node) readLog(q trace.Query, ring *ringbuf.Ring, ended bool) trace.Findings {
+	topics := n.relay.Topics()
+	log := trace.Log{Ring: ring, HasEnded: ended, KeyTTL: topics.Rules().For(q.Topic).KeyTTL}
+	log.IsDown, log.EventTimeout = topics.SourceOf(q.Topic)
+	found := log.Read(q.Key)
+	found.Copy.Relay = n.traceName()
+	return found
+}
