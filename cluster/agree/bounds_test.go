@@ -2,8 +2,11 @@ package agree
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // lone is a relay that sees nobody else.
@@ -91,16 +94,27 @@ func TestBusyWithUnmerged(t *testing.T) {
 	}
 }
 
-// wantLinear fails if sixteen times as many take much more than sixteen times as long. The least of many times is what the code itself
-// needs, however busy the machine is.
+// threadTime returns the CPU time that the calling thread has used.
+func threadTime(t *testing.T) time.Duration {
+	var used unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &used); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(used.Nano())
+}
+
+// wantLinear fails if sixteen times as many take much more than sixteen times the CPU time. A clock would not do: on a busy machine
+// only the short run fits into a time slice. The least of many runs is what the code itself needs.
 func wantLinear(t *testing.T, few, many func()) {
 	t.Helper()
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
 	shortest := [2]time.Duration{time.Hour, time.Hour}
 	for range 50 {
 		for i, do := range []func(){few, many} {
-			began := time.Now()
+			began := threadTime(t)
 			do()
-			shortest[i] = min(shortest[i], time.Since(began))
+			shortest[i] = min(shortest[i], threadTime(t)-began)
 		}
 		if shortest[1] <= 100*shortest[0] {
 			return
