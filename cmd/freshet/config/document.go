@@ -186,7 +186,7 @@ func (d *document) token(path string, node *yaml.Node) (token Token) {
 	if node.Kind == yaml.MappingNode {
 		d.section(path, node, reflect.ValueOf(&token).Elem())
 	} else {
-		token.Token = d.text(path, node)
+		token.Token = d.credential(path, node)
 	}
 	return token
 }

@@ -17,7 +17,7 @@ const maxSecrets = 8
 // file between two rotations.
 func (d *document) secrets(node *yaml.Node) {
 	var all []string
-	list(d, secretKey, node, &all, d.text)
+	list(d, secretKey, node, &all, d.credential)
 	all = slices.DeleteFunc(all, isBlank)
 	switch {
 	case len(all) == 0:
@@ -27,4 +27,14 @@ func (d *document) secrets(node *yaml.Node) {
 	default:
 		d.config.Access.Secret, d.config.Access.OtherSecrets = all[0], all[1:]
 	}
+}
+
+// credential reads a secret or a token in a list. A null is empty, not the text "null" or "~": a
+// template prints it for a missing value, and anybody could guess it.
+func (d *document) credential(path string, node *yaml.Node) string {
+	text := d.text(path, node)
+	if isNull(node) {
+		return ""
+	}
+	return text
 }

@@ -18,6 +18,8 @@ func TestSecrets(t *testing.T) {
 		{secret: "[new, old]", variable: "FRESHET_ACCESS_SECRET=x,y", want: "x,y"},
 		{secret: `[new, "${OLD}"]`, variable: "OLD=", problem: "access.secret[1]: the environment variable OLD is empty"},
 		{secret: "[new, old]", variable: "FRESHET_ACCESS_SECRET=", problem: "the variable is empty"},
+		{secret: `[null, new, ~, "null"]`, want: "new null"},
+		{secret: "[null]", problem: "the list has no secret"},
 		{secret: "[]", problem: "the list has no secret"},
 		{secret: `[a, "b\nc"]`, problem: "control character"},
 		{secret: "[1, 2, 3, 4, 5, 6, 7, 8, 9]", problem: "has 9 secrets, the limit is 8"},
@@ -48,5 +50,15 @@ func TestSecrets(t *testing.T) {
 	one.Take(two, changed)
 	if !slices.Equal(one.Access.OtherSecrets, []string{"new"}) {
 		t.Errorf("a reload takes %q", one.Access.OtherSecrets)
+	}
+}
+
+// A script whose token is missing sends "Bearer null".
+func TestNullIsNoPublishToken(t *testing.T) {
+	for _, null := range []string{"null", "~", "NULL"} {
+		_, err := loadFile(t, "publish: {tokens: [right, "+null+"]}")
+		if err == nil || !strings.Contains(err.Error(), "publish.tokens[1]: a token is") {
+			t.Errorf("%s: %v, want an error about that token", null, err)
+		}
 	}
 }
