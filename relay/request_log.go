@@ -39,6 +39,7 @@ type requestRecord struct {
 	bytes   uint64
 	usage   *topic.Usage // nil = it reads no topic
 	problem *Problem     // nil = it was not refused
+	subject string       // of the client's login, or of its refused token if a known key signed it
 }
 
 // record returns the record of a request; nil = it is not logged. The relay logs the share Config.LogRequests of all
@@ -104,38 +105,49 @@ func (q *requestRecord) admitted(a *arrival) {
 	if q == nil {
 		return
 	}
-	subject, topics := "", make([]string, len(a.verdicts))
+	q.identify(a)
+	topics := make([]string, len(a.verdicts))
 	for i := range a.verdicts {
 		topics[i] = a.wanted.Parts[i].Topic
-		if grant := a.verdicts[i].Load().Grant; grant != nil {
-			subject, q.onlyWithLogin = cmp.Or(subject, grant.Subject()), false
+		if a.verdicts[i].Load().Grant != nil {
+			q.onlyWithLogin = false
 		}
 	}
 	if q.onlyWithLogin {
 		return
-	}
-	if subject != "" {
-		q.add(slog.String("subject", subject))
 	}
 	q.add(slog.Any("topics", topics))
 	q.usage = new(topic.Usage)
 	a.wanted.Usage = q.usage
 }
 
+// identify notes the subject of a subscriber's login, as far as access is decided.
+func (q *requestRecord) identify(a *arrival) {
+	if q == nil {
+		return
+	}
+	for i := range a.verdicts {
+		if v := a.verdicts[i].Load(); v != nil && v.Grant != nil {
+			q.subject = cmp.Or(q.subject, v.Grant.Subject())
+		}
+	}
+}
+
 // refused notes why the request is refused; nil = it is not.
 func (q *requestRecord) refused(p *Problem) {
-	if q != nil {
+	if q != nil && p != nil {
 		q.problem = p
+		q.subject = cmp.Or(p.subject, q.subject)
 	}
 }
 
 // addRefusal adds the reason, and makes the refusal's status the logged one. An EventSource or a
 // browser's WebSocket is told inside a successful response, whose status is kept as sent_status.
 func (q *requestRecord) addRefusal() {
-	if q.problem.subject != "" {
-		q.add(slog.String("subject", q.problem.subject))
-	}
 	q.add(slog.String("reason", q.problem.Detail))
+	if q.problem.Topic != "" {
+		q.add(slog.String("refused_topic", q.problem.Topic))
+	}
 	if q.status != q.problem.Status {
 		q.add(slog.Int("sent_status", q.status))
 		q.status = q.problem.Status
@@ -182,6 +194,9 @@ func (q *requestRecord) over() {
 		}
 		if q.onlyWithLogin || !q.drawn && q.status >= http.StatusBadRequest {
 			return
+		}
+		if q.subject != "" {
+			q.add(slog.String("subject", q.subject))
 		}
 		if q.usage != nil {
 			q.addUsage()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"strings"
 	"sync"
@@ -155,6 +156,38 @@ func TestRequestLogOfRefusals(t *testing.T) {
 		line := log.take(t)[0]
 		if got := fmt.Sprintln(line["status"], line["sent_status"], line["subject"], line["reason"]); !strings.HasPrefix(got, c.want) {
 			t.Errorf("logged %s, want %s", got, c.want)
+		}
+	}
+}
+
+// An operator searches the log for a viewer's subject, so it is there whatever the reason was.
+func TestRequestLogNamesSubjectAndCause(t *testing.T) {
+	const secret = "a secret of thirty-two bytes or more"
+	log := new(lines)
+	c := Config{LogRequests: 1, Log: slog.New(slog.NewJSONHandler(log, nil))}
+	c.Access = access.Config{Secret: secret, Issuer: "login", Audience: "events", Read: []string{"news"}}
+	c.Limits.Subscribers = 1
+	r := newTestRelay(t, c)
+	for _, c := range []struct {
+		target string
+		claims jwt.MapClaims // replace those of a valid token
+		want   string
+	}{
+		{"/events/news", jwt.MapClaims{"exp": nil}, "401 <nil> the token lacks the claim exp"},
+		{"/events/news", jwt.MapClaims{"iss": nil}, "401 <nil> the token lacks the claim iss"},
+		{"/events/news", jwt.MapClaims{"aud": nil}, "401 <nil> the token lacks the claim aud"},
+		{"/events/news", jwt.MapClaims{"freshet": 7}, "401 <nil> the token's claim freshet is not of the form"},
+		{"/events?topic=news&topic=paid", nil, "403 paid the token may not read this topic"},
+		{"/events?topic=news&topic=paid", jwt.MapClaims{"freshet": `{"read": "paid"}`}, "503 <nil> "},
+	} {
+		claims := jwt.MapClaims{"sub": "carol", "iss": "login", "aud": "events", "exp": time.Now().Add(time.Hour).Unix()}
+		maps.Copy(claims, c.claims)
+		token, _ := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(secret))
+		ask(r, "GET", c.target, "", "Authorization", "Bearer "+token)
+		line := log.take(t)[0]
+		got := fmt.Sprintln(line["status"], line["refused_topic"], line["reason"])
+		if line["subject"] != "carol" || !strings.HasPrefix(got, c.want) {
+			t.Errorf("%v: logged %s for %v, want %s for carol", c.claims, got, line["subject"], c.want)
 		}
 	}
 }

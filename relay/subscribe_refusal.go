@@ -35,6 +35,7 @@ func deferred(p *Problem) *refusal { return &refusal{refusalRetry, p} }
 // 9.2.2). So a client that should come back and accepts a stream gets one that only says when.
 func (a *arrival) refuse(f *refusal) {
 	r, w := a.relay, a.w
+	recordOf(w).identify(a)
 	recordOf(w).refused(f.problem)
 	shortStream := func(text []byte) {
 		a.format.Gzip = false

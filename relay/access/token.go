@@ -100,7 +100,7 @@ func (t *tokens) read(text string) (*login, *Verdict) {
 		return by.key, nil
 	})
 	if err != nil {
-		refused := *t.refuse(token, err)
+		refused := *t.refuse(token, &p, err)
 		if errors.Is(err, jwt.ErrTokenInvalidClaims) { // claims are validated only after the signature
 			refused.Subject = p.Subject
 		}
@@ -108,7 +108,9 @@ func (t *tokens) read(text string) (*login, *Verdict) {
 	}
 	c, err := t.config.claims(&p)
 	if err != nil {
-		return nil, undecided(malformed, "%v", err)
+		refused := undecided(malformed, "%v", err)
+		refused.Subject = p.Subject
+		return nil, refused
 	}
 	id := cmp.Or(c.ID, SignedID(text))
 	l := &login{
@@ -134,7 +136,7 @@ func (t *tokens) findSigner(token *jwt.Token) (*signer, error) {
 	return t.keys.find(token)
 }
 
-func (t *tokens) refuse(token *jwt.Token, err error) *Verdict {
+func (t *tokens) refuse(token *jwt.Token, p *payload, err error) *Verdict {
 	switch {
 	case errors.Is(err, errNoKeys):
 		return &Verdict{Answer: Later, Reason: noKeys, Detail: "the keys that tokens are checked with could not be fetched"}
@@ -160,7 +162,18 @@ func (t *tokens) refuse(token *jwt.Token, err error) *Verdict {
 	case errors.Is(err, jwt.ErrTokenInvalidIssuer):
 		return &Verdict{Reason: wrongIssuer, Detail: "the token is from another issuer"}
 	}
-	return &Verdict{Reason: missingClaim, Detail: "the token lacks a claim: exp is required, and iss and aud where the relay checks them"}
+	return &Verdict{Reason: missingClaim, Detail: "the token lacks the claim " + t.describeMissing(p)}
+}
+
+// describeMissing names the first required claim that a token lacks, and what requires it.
+func (t *tokens) describeMissing(p *payload) string {
+	switch {
+	case p.ExpiresAt == nil:
+		return "exp, which is always required"
+	case t.config.Issuer != "" && p.Issuer == "":
+		return "iss, which access.issuer requires"
+	}
+	return "aud, which access.audience requires"
 }
 
 var errCritical = errors.New("access: critical extension")
