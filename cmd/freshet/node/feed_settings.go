@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,6 +24,9 @@ func feedSettings(c *config.Config) uint64 {
 		feed.Headers, feed.Login.Headers, feed.Login.Body = nil, nil, ""
 		feed.User, feed.Password, feed.Token, feed.Creds = "", "", "", ""
 		feed.CA, feed.Cert, feed.Key = "", "", ""
+		feed.URL = comparableURLs(feed.URL)
+		feed.Template = withoutUserinfo(feed.Template)
+		feed.Login.URL = withoutUserinfo(feed.Login.URL)
 		lines = append(lines, "feed "+describeSet(reflect.ValueOf(feed)))
 	}
 	for _, view := range c.Views {
@@ -32,6 +36,21 @@ func feedSettings(c *config.Config) uint64 {
 	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
 	return binary.BigEndian.Uint64(sum[:]) | 1
 }
+
+// comparableURLs returns a feed's URLs sorted, since each relay may try the nearest one first.
+func comparableURLs(urls []string) []string {
+	var sorted []string
+	for _, address := range urls {
+		sorted = append(sorted, withoutUserinfo(address))
+	}
+	slices.Sort(sorted)
+	return sorted
+}
+
+// userinfo matches a URL up to its host. Parsing and printing a URL would escape its placeholders.
+var userinfo = regexp.MustCompile(`^(\w+://)[^/?#]*@`)
+
+func withoutUserinfo(address string) string { return userinfo.ReplaceAllString(address, "$1") }
 
 // describeSet prints a value without the fields that are not set, so that a release that adds a field
 // agrees with the one before.
