@@ -2,10 +2,12 @@ package reference
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -73,21 +75,64 @@ func TestSchemaAcceptsTheManual(t *testing.T) {
 func TestSchemaFindsMistakes(t *testing.T) {
 	schema := compileSchema(t)
 	for text, valid := range map[string]bool{
-		"topics: {events: 1_000, age: 5 min, bytes: 1.5MiB}":        true,
-		"topics: {events: '${EVENTS}', age: 0, rules: {match: a}}":  true,
-		"access: {secret: [new, old], public: scores/*, query: on}": true,
-		"feeds: [{topic: [a, b], send: [hello, {wait: welcome}]}]":  true,
-		"topic: {events: 1}":                        false,
-		"topics: {events: many}":                    false,
-		"topics: {age: 30}":                         false,
-		"topics: {bytes: 1 megabyte}":               false,
-		"topics: {rules: [{match: a, ttl: 1s}]}":    false,
-		"feeds: {url: 'https://provider.example'}":  false,
-		"feeds: [{login: {uri: x}}]":                false,
-		"views: [{match: a, transform: {key: .a}}]": false,
+		"topics: {events: 1_000, age: 5 min, bytes: 1.5MiB}":              true,
+		"topics: {events: '${EVENTS}', age: 0, rules: {match: a}}":        true,
+		"access: {secret: [new, old], public: scores/*, query: on}":       true,
+		"feeds: [{topic: [a, b], send: [hello, {wait: welcome}]}]":        true,
+		"log: {level: Warning, format: '${FORMAT}', authenticated: 'No'}": true,
+		"{listen: {http3: off}, feeds: [{format: ''}]}":                   true,
+		"log: {level: loud}":                           false,
+		"log: {authenticated: nope}":                   false,
+		"listen: {http3: maybe}":                       false,
+		"topics: {events: -1}":                         false,
+		"topics: {rules: [{events: 3}]}":               false,
+		"topics: {rules: [{match: a, priority: top}]}": false,
+		"feeds: [{updates: patch}]":                    false,
+		"topic: {events: 1}":                           false,
+		"topics: {events: many}":                       false,
+		"topics: {age: 30}":                            false,
+		"topics: {bytes: 1 megabyte}":                  false,
+		"topics: {rules: [{match: a, ttl: 1s}]}":       false,
+		"feeds: {url: 'https://provider.example'}":     false,
+		"feeds: [{login: {uri: x}}]":                   false,
+		"views: [{match: a, transform: {key: .a}}]":    false,
 	} {
 		if err := validate(schema, text); (err == nil) != valid {
 			t.Errorf("%s: %v, want valid: %v", text, err, valid)
+		}
+	}
+}
+
+// The schema offers the words that "freshet check" lists for a wrong one.
+func TestSchemaKnowsTheLoadersWords(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "freshet.yaml")
+	const wrong = `
+log: {level: x, format: x}
+listen: {http3: x}
+cluster: {name: a, role: x}
+topics: {ids: x, rules: [{match: a, ids: x, priority: x}]}
+feeds: [{url: "https://provider.example", topic: a, format: x, updates: x}]`
+	if err := os.WriteFile(file, []byte(wrong), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	output, _ := exec.Command(stage.Program(t, "freshet"), "check", file).CombinedOutput()
+	complaints := regexp.MustCompile(`(\S+): "x" is (?:not one of|neither) (.*)`).FindAllStringSubmatch(string(output), -1)
+	if len(complaints) != strings.Count(wrong, ": x") {
+		t.Fatalf("not every wrong word is reported:\n%s", output)
+	}
+	root := compileSchema(t)
+	for _, complaint := range complaints {
+		setting := root
+		for key := range strings.SplitSeq(complaint[1], ".") {
+			name, isList := strings.CutSuffix(key, "[0]")
+			setting = setting.Properties[name]
+			if isList {
+				setting = setting.Items.(*jsonschema.Schema)
+			}
+		}
+		words := regexp.MustCompile(`, | nor `).Split(complaint[2], -1)
+		if fmt.Sprint(setting.Examples) != fmt.Sprint(words) {
+			t.Errorf("%s offers %v, want %v", complaint[1], setting.Examples, words)
 		}
 	}
 }

@@ -22,9 +22,12 @@ type node struct {
 	Default     any              `json:"default,omitempty"`
 	Type        []string         `json:"type,omitempty"`
 	Pattern     string           `json:"pattern,omitempty"`
+	Examples    []string         `json:"examples,omitempty"` // editors offer them for completion
+	Minimum     *int             `json:"minimum,omitempty"`
 	Maximum     *int             `json:"maximum,omitempty"`
 	Items       *node            `json:"items,omitempty"`
 	Properties  map[string]*node `json:"properties,omitempty"`
+	Required    []string         `json:"required,omitempty"`
 	Additional  any              `json:"additionalProperties,omitempty"` // false, or a *node
 }
 
@@ -73,12 +76,23 @@ func describeSection(path string, t reflect.Type, entries map[string]entry) *nod
 		property.Description, property.Default = entries[at].comment, entries[at].value
 		section.Properties[name] = property
 	}
+	if section.Properties["match"] != nil { // a rule or a view
+		section.Required = []string{"match"}
+	}
 	return section
 }
 
 // describeScalar returns nil for a list, a map or a section.
 func describeScalar(path string, t reflect.Type) *node {
 	switch {
+	case path == "log.level":
+		return oneOf(choices[path], "warning")
+	case choices[path] != nil:
+		return oneOf(choices[path])
+	case t == reflect.TypeFor[config.HTTP3]():
+		http3 := written(anyCase(append([]string{"auto"}, switchWords...)), "boolean", "integer")
+		http3.Examples = []string{"auto", "on", "off"}
+		return http3
 	case path == "access.secret", path == "feeds.topic", t == reflect.TypeFor[config.SelfSigned]():
 		return oneOrList(text())
 	case t == reflect.TypeFor[time.Duration]():
@@ -92,9 +106,11 @@ func describeScalar(path string, t reflect.Type) *node {
 	case reflect.String:
 		return text()
 	case reflect.Bool:
-		return written(`[01A-Za-z]+`, "boolean", "integer")
+		return written(anyCase(switchWords), "boolean", "integer")
 	case reflect.Int:
-		return written(`[\d_.eE+]+`, "integer")
+		count := written(`[\d_.eE+]+`, "integer")
+		count.Minimum = new(0)
+		return count
 	case reflect.Float64:
 		return written(`[\d_.eE+-]+`, "number")
 	}
