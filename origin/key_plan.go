@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -15,7 +16,7 @@ import (
 
 // A KeyPlan says which keys of its Topic a Source subscribes to at the provider. The Source sends the
 // messages or puts the keys into a poll's URL, publishes no other key, and removes those that have left
-// the plan. Only the goroutine of Run calls the methods.
+// the plan. It calls one method at a time.
 type KeyPlan interface {
 	// Keys waits until the plan is known. It returns the keys to subscribe to, and further ones whose
 	// values must stay. current ends when either has changed.
@@ -29,6 +30,8 @@ type KeyPlan interface {
 	Subscribed(keys []string)
 	// HasValue is called when a subscribed key has got a value, or lost it.
 	HasValue(key string, has bool)
+	// EarlyPollInterval returns the least time between two polls that new keys bring forward.
+	EarlyPollInterval() time.Duration
 }
 
 const (
@@ -43,8 +46,11 @@ const (
 
 var errUnwanted = errors.New("demand has not subscribed to it")
 
-// plannedKeys is what a pull knows about its KeyPlan. It belongs to the goroutine in run.
+// plannedKeys is what a pull knows about its KeyPlan. It belongs to the goroutine in run, which lends
+// it out in followPlanDuring.
 type plannedKeys struct {
+	applying sync.Mutex // held while the borrower may commit
+
 	wanted   []string        // sorted
 	retained map[string]bool // wanted, and those whose values stay
 	current  context.Context // ends with that plan; nil = none was read yet
@@ -58,7 +64,9 @@ type plannedKeys struct {
 	limiter    *rate.Limiter
 	unreported bool      // KeyPlan.Subscribed does not know subscribed yet
 	earlyPoll  time.Time // of the last poll that did not wait for its turn
+	polled     []string  // the keys in a poll's URL; the borrower leaves them alone
 
+	connection      context.Context // the parent of interrupt
 	interrupt       context.Context // ends when there is more to do than to read; nil = at once
 	cancelInterrupt func()
 }
@@ -150,7 +158,6 @@ func (p *pull) beginKeys(ctx context.Context) error {
 	k := &p.keys
 	k.subscribed, k.used, k.outbox = map[string]bool{}, false, nil
 	k.limiter = rate.NewLimiter(keyMessageRate, keyMessageBurst)
-	p.batch = batch{} // what a failed connection has left
 	if p.source.can.Poll > 0 {
 		return p.awaitPoll(ctx, ctx, nil)
 	}
@@ -168,6 +175,7 @@ func (p *pull) endKeys() {
 	if p.source.KeyPlan == nil {
 		return
 	}
+	p.batch = batch{} // what a failed connection has left
 	if k.interrupt != nil {
 		k.cancelInterrupt()
 		k.interrupt = nil
@@ -179,7 +187,7 @@ func (p *pull) endKeys() {
 }
 
 // next is Reader.Next for any feed. With a KeyPlan it returns no messages when the plan has changed.
-func (p *pull) next(ctx, connection context.Context, r Reader) ([]sse.Event, error) {
+func (p *pull) next(ctx, connection context.Context, r Reader) (messages []sse.Event, err error) {
 	if p.source.KeyPlan == nil {
 		return r.Next(connection)
 	}
@@ -189,12 +197,13 @@ func (p *pull) next(ctx, connection context.Context, r Reader) ([]sse.Event, err
 				return nil, err
 			}
 		}
-		messages, err := r.Next(connection)
+		p.followPlanDuring(ctx, func() { messages, err = r.Next(connection) })
 		p.reportSubscribed()
 		return messages, err
 	}
 	if steps, ok := r.(interface{ HasSteps() bool }); ok && steps.HasSteps() {
-		return r.Next(connection)
+		p.followPlanDuring(ctx, func() { messages, err = r.Next(connection) })
+		return messages, err
 	}
 	k := &p.keys
 	if k.interrupt == nil || k.interrupt.Err() != nil {
@@ -202,7 +211,7 @@ func (p *pull) next(ctx, connection context.Context, r Reader) ([]sse.Event, err
 			return nil, err
 		}
 	}
-	messages, err := r.Next(k.interrupt)
+	messages, err = r.Next(k.interrupt)
 	if err != nil && connection.Err() == nil && errors.Is(err, errInterrupted) {
 		return nil, nil
 	}

@@ -48,7 +48,7 @@ func (p *pull) interruptAfter(connection context.Context, wait time.Duration, ch
 	fire := func() { cancel(errInterrupted) }
 	timer := time.AfterFunc(wait, fire)
 	unwatch := context.AfterFunc(changed, fire)
-	k.interrupt = interrupt
+	k.connection, k.interrupt = connection, interrupt
 	k.cancelInterrupt = func() {
 		timer.Stop()
 		unwatch()

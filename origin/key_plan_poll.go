@@ -9,7 +9,7 @@ import (
 )
 
 // awaitPoll waits until the next poll is due and has keys. poll is nil before the first of a connection.
-// New keys bring a poll forward, but only one in each interval: viewers must not use up a quota.
+// New keys bring a poll forward, at a rate that the plan limits: viewers must not flood the provider.
 func (p *pull) awaitPoll(ctx, connection context.Context, poll *poller) error {
 	k := &p.keys
 	hasNewKeys := false
@@ -17,6 +17,7 @@ func (p *pull) awaitPoll(ctx, connection context.Context, poll *poller) error {
 		if err := p.readPlan(ctx); err != nil {
 			return err
 		}
+		k.polled = k.wanted
 		removed, added := p.dropSubscribed(nil), p.addSubscribed()
 		if _, err := p.pruneState(ctx); err != nil {
 			return err
@@ -51,7 +52,7 @@ func (p *pull) awaitPoll(ctx, connection context.Context, poll *poller) error {
 
 // earlyPollAt returns when a poll may next be brought forward.
 func (p *pull) earlyPollAt() time.Time {
-	return later(p.keys.earlyPoll.Add(p.source.can.Poll), p.advised)
+	return later(p.keys.earlyPoll.Add(p.source.KeyPlan.EarlyPollInterval()), p.advised)
 }
 
 // withKeys replaces {keys} in a poll's URL. Viewers choose the keys, so all but unreserved characters
@@ -60,8 +61,8 @@ func (p *pull) withKeys(address string) string {
 	if p.source.KeyPlan == nil {
 		return address
 	}
-	encoded := make([]string, len(p.keys.wanted))
-	for i, key := range p.keys.wanted {
+	encoded := make([]string, len(p.keys.polled))
+	for i, key := range p.keys.polled {
 		encoded[i] = strings.ReplaceAll(url.QueryEscape(key), "+", "%20")
 	}
 	return strings.ReplaceAll(address, "{keys}", strings.Join(encoded, ","))

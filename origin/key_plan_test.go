@@ -29,6 +29,24 @@ type keyStage struct {
 	sent    []string // messages and URLs
 	values  map[string]sse.Event
 	down    error
+	outage  error // what the provider answers to requests; errHangs = nothing
+}
+
+var errHangs = errors.New("the provider hangs")
+
+func (s *keyStage) fail(outage error) { s.locked(func() { s.outage = outage }) }
+
+// answer returns the outage, if there is one.
+func (s *keyStage) answer(ctx context.Context) (outage error) {
+	s.locked(func() { outage = s.outage })
+	if outage == errHangs {
+		select {
+		case <-ctx.Done():
+		case <-time.After(8 * time.Second):
+			return nil
+		}
+	}
+	return outage
 }
 
 func (s *keyStage) locked(do func()) {
@@ -41,9 +59,10 @@ func (s *keyStage) Keys(context.Context) (subscribe, keep []string, current cont
 	s.locked(func() { subscribe, current = s.wanted, s.current })
 	return subscribe, nil, current, nil
 }
-func (*keyStage) Covers(key string) bool { return key != "foreign" }
-func (*keyStage) Subscribed([]string)    {}
-func (*keyStage) HasValue(string, bool)  {}
+func (*keyStage) Covers(key string) bool           { return key != "foreign" }
+func (*keyStage) Subscribed([]string)              {}
+func (*keyStage) HasValue(string, bool)            {}
+func (*keyStage) EarlyPollInterval() time.Duration { return 750 * time.Millisecond }
 func (*keyStage) Messages(keys, _ []string, subscribe bool) (texts []string) {
 	for _, key := range keys {
 		texts = append(texts, map[bool]string{true: "+", false: "-"}[subscribe]+key)
@@ -51,10 +70,10 @@ func (*keyStage) Messages(keys, _ []string, subscribe bool) (texts []string) {
 	return texts
 }
 
-func (*keyStage) Capabilities() Capabilities                      { return Capabilities{} }
-func (s *keyStage) Dial(context.Context, Request) (Reader, error) { return s, nil }
-func (*keyStage) Place() string                                   { return "" }
-func (*keyStage) Close()                                          {}
+func (*keyStage) Capabilities() Capabilities                            { return Capabilities{} }
+func (s *keyStage) Dial(ctx context.Context, _ Request) (Reader, error) { return s, s.answer(ctx) }
+func (*keyStage) Place() string                                         { return "" }
+func (*keyStage) Close()                                                {}
 func (s *keyStage) Send(_ context.Context, text string) error {
 	s.locked(func() { s.sent = append(s.sent, text) })
 	return nil
@@ -74,6 +93,9 @@ func (s *keyStage) Next(ctx context.Context) ([]sse.Event, error) {
 // RoundTrip answers a poll with its keys.
 func (s *keyStage) RoundTrip(req *http.Request) (*http.Response, error) {
 	_ = s.Send(req.Context(), req.URL.RawQuery)
+	if err := s.answer(req.Context()); err != nil {
+		return nil, err
+	}
 	body := `"` + req.URL.Query().Get("k") + `"`
 	return &http.Response{StatusCode: 200, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body)), Request: req}, nil
 }
@@ -89,6 +111,25 @@ func (listedKeys) Map(dst []sse.Event, m sse.Event, _ func(error)) ([]sse.Event,
 func (listedKeys) Type(sse.Event) string              { return "" }
 func (listedKeys) Topics() (names, prefixes []string) { return nil, nil }
 func (listedKeys) Produces(string, sse.Event) bool    { return true }
+
+// fetchingKeys is a Transform that fetches before it passes on the key SLOW.
+type fetchingKeys struct {
+	listedKeys
+	fetch func(link string) ([]byte, error)
+}
+
+func (*fetchingKeys) Uses() (merge, cursor bool)                    { return false, false }
+func (f *fetchingKeys) Start(string) Interpreter                    { return f }
+func (*fetchingKeys) Commit()                                       {}
+func (f *fetchingKeys) SetFetch(fetch func(string) ([]byte, error)) { f.fetch = fetch }
+func (f *fetchingKeys) Interpret(dst []Output, m sse.Event, _ string, _ PageFunc) ([]Output, error) {
+	if m.Key == "SLOW" {
+		if _, err := f.fetch("/?fetch"); err != nil {
+			return dst, err
+		}
+	}
+	return append(dst, Output{Event: m}), nil
+}
 
 func (*keyStage) Gap(context.Context, string, string, string) error { return nil }
 func (*keyStage) End(context.Context, string) error                 { return nil }
@@ -142,9 +183,11 @@ func withKeyStage(t *testing.T, poll time.Duration, tell func(s *keyStage)) {
 		source := &Source{Topic: "t", KeyPlan: s, Transport: s, Sink: s, Store: s, EventTimeout: time.Minute}
 		s.source = source
 		source.Health = func(_ string, err error) { s.locked(func() { s.down = err }) }
+		source.URLs, source.Client = []string{"http://provider.example/?k={keys}"}, &http.Client{Transport: s}
 		if poll > 0 {
-			source.URLs, source.Client = []string{"http://provider.example/?k={keys}"}, &http.Client{Transport: s}
 			source.Transport, source.Mapper = HTTPPoll{Interval: poll}, listedKeys{}
+		} else {
+			source.Transform = new(fetchingKeys)
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -201,10 +244,14 @@ func TestPollsFollowThePlan(t *testing.T) {
 		s.plan("a b&c={login.x}/#", "A")
 		s.expect(time.Second, "k=A,a%20b%26c%3D%7Blogin.x%7D%2F%23", "A a b&c={login.x}/#", true)
 		s.plan("A", "B")
-		s.expect(time.Second, "k=A,B", "A B", true)
+		s.expect(0, "k=A,B", "A B", true)
 		s.plan("B", "C")
-		s.expect(18*time.Second, "", "B", true) // only one poll of an interval is brought forward
-		s.expect(2*time.Second, "k=B,C", "B C", true)
+		s.expect(700*time.Millisecond, "", "B", true) // new keys are gathered
+		s.plan("B", "C", "E")
+		s.expect(50*time.Millisecond, "k=B,C,E", "B C E", true)
+		s.plan("B", "C")
+		s.expect(19*time.Second, "", "B C", true) // a release brings no poll forward
+		s.expect(time.Second, "k=B,C", "B C", true)
 		s.plan()
 		s.expect(10*time.Minute, "", "", true)
 		s.plan("D")
@@ -231,4 +278,44 @@ func TestEventAgeRunsOnlyWithKeys(t *testing.T) {
 			wantAge(time.Hour, 0)
 		})
 	}
+}
+
+func TestKeysAreReleasedWhileTheProviderIsDown(t *testing.T) {
+	for name, outage := range map[string]error{
+		"refused":     errors.New("connection refused"),
+		"Retry-After": &StatusError{Status: http.StatusTooManyRequests, after: time.Hour},
+		"hanging":     errHangs,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withKeyStage(t, 0, func(s *keyStage) {
+				s.plan("A", "B")
+				s.expect(settleTime, "+A +B", "", true)
+				s.quote("A")
+				s.quote("B")
+				s.fail(outage)
+				s.quote("")
+				s.expect(5*time.Second, "", "A B", false)
+				s.plan("B")
+				s.expect(0, "", "B", false)
+				s.plan()
+				s.expect(0, "", "", false)
+			})
+		})
+	}
+}
+
+func TestKeysAreReleasedDuringAndAfterAPoll(t *testing.T) {
+	withKeyStage(t, 20*time.Second, func(s *keyStage) {
+		s.plan("A", "B", "C")
+		s.expect(0, "k=A,B,C", "A B C", true)
+		s.fail(errHangs)
+		s.expect(21*time.Second, "k=A,B,C", "A B C", true)
+		s.plan("B", "C")
+		s.expect(0, "", "B C", true)
+		s.expect(8*time.Second, "", "B C", true) // the response lists A
+		s.fail(errors.New("connection refused"))
+		s.expect(12*time.Second, "k=B,C", "B C", false)
+		s.plan("C")
+		s.expect(0, "", "C", false)
+	})
 }

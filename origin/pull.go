@@ -163,10 +163,12 @@ func (p *pull) stream(ctx context.Context) error {
 	request := p.source.request(p.url(), p.topic, resume)
 	request.pull = p
 	var r Reader
-	request, err := p.prepare(connection, request)
-	if err == nil {
-		r, err = p.source.transport.Dial(connection, request)
-	}
+	var err error
+	p.followPlanDuring(ctx, func() {
+		if request, err = p.prepare(connection, request); err == nil {
+			r, err = p.source.transport.Dial(connection, request)
+		}
+	})
 	if err != nil {
 		if ctx.Err() == nil {
 			metrics.attempt(err)

@@ -55,6 +55,8 @@ func (p *pull) hold(until time.Time) {
 	if t.Extended != nil {
 		t.Extended()
 	}
+	p.keys.applying.Lock()
+	defer p.keys.applying.Unlock()
 	p.advance(p.cursor) // so that the wait can be saved with the place
 }
 
@@ -99,7 +101,9 @@ func (p *pull) throttle(err error) {
 func (p *pull) await(ctx context.Context, wait time.Duration) error {
 	for {
 		if wait > 0 {
-			if err := sleep(ctx, wait); err != nil {
+			var err error
+			p.followPlanDuring(ctx, func() { err = sleep(ctx, wait) })
+			if err != nil {
 				return err
 			}
 		}

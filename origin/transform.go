@@ -101,7 +101,9 @@ func (p *pull) prepare(ctx context.Context, r Request) (_ Request, err error) {
 	s, plain := p.source, r
 	r.Transformed, p.resumedFrom = s.Transform != nil, r.After
 	r.renew = func(ctx context.Context) (Request, error) {
+		p.keys.applying.Lock()
 		plain.After = p.cursor
+		p.keys.applying.Unlock()
 		return p.prepare(ctx, plain)
 	}
 	r.URL = p.withKeys(r.URL)
@@ -131,8 +133,8 @@ func (p *pull) beginTransform(ctx context.Context, resumed bool) {
 func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Output {
 	var fetch PageFunc
 	if pages, ok := p.reader.(pager); ok && p.source.can.Poll > 0 {
-		fetch = func(base, link string) (string, []byte, error) {
-			address, body, err := pages.Page(ctx, base, link)
+		fetch = func(base, link string) (address string, body []byte, err error) {
+			p.followPlanDuring(ctx, func() { address, body, err = pages.Page(ctx, base, link) })
 			if observe := p.source.Observe; observe != nil && err == nil {
 				observe(sse.Event{Data: body})
 			}

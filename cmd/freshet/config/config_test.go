@@ -86,10 +86,13 @@ func TestReferenceFeedsExample(t *testing.T) {
 	transformed.Transform = "{key: .id, data: .}"
 	demanded := defaultFeed()
 	demanded.URL, demanded.Topic, demanded.EventKey = []string{"wss://provider.example/us"}, "quotes/us", "{symbol}"
-	demanded.Demand = Demand{"{subscribe: .}", "{unsubscribe: .}", "^[A-Z.]{1,8}$", []string{"SPY"}, (&Demand{}).Limit(), []string{"10.0.0.0/8"}}
+	demanded.Demand = Demand{"{subscribe: .}", "{unsubscribe: .}", "^[A-Z.]{1,8}$", []string{"SPY"}, (&Demand{}).Limit(), []string{"10.0.0.0/8"}, 0}
+	funds := defaultFeed()
+	funds.URL, funds.Poll, funds.Topic = []string{"https://provider.example/funds?symbols={keys}"}, time.Minute, "quotes/funds"
+	funds.EventKey, funds.Demand = "{symbol}", Demand{Allow: "^[A-Z]{5}$", MinInterval: 750 * time.Millisecond}
 	polled.URL, polled.Poll, polled.Topic = []string{"https://provider.example/live"}, 15*time.Second, "matches/live"
 	redis.URL, redis.Prefix = []string{"redis://redis.example:6379/0?stream=orders"}, "orders/"
-	if diff := cmp.Diff([]Feed{first, second, third, fourth, socket, transformed, demanded, polled, redis}, got.Feeds); diff != "" {
+	if diff := cmp.Diff([]Feed{first, second, third, fourth, socket, transformed, demanded, funds, polled, redis}, got.Feeds); diff != "" {
 		t.Errorf("the example's feeds, and that of a feed's defaults (-want +got):\n%s", diff)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 )
 
@@ -20,9 +21,13 @@ type Demand struct {
 	Always      []string `key:"always"`
 	MaxKeys     int      `key:"max_keys"` // 0 = 1,000
 	Mirrors     []string `key:"mirrors"`  // addresses and networks; see Networks
+
+	MinInterval time.Duration `key:"min_interval"` // between polls that new keys bring forward; 0 = 750 ms
 }
 
 const keysPlaceholder = "{keys}"
+
+func hasKeysPlaceholder(address string) bool { return strings.Contains(address, keysPlaceholder) }
 
 // On reports whether the feed of a configuration that was checked has demand.
 func (d *Demand) On() bool { return d.Allow != "" }
@@ -50,6 +55,10 @@ func (l *loader) checkDemand(feedPath string, f *Feed) {
 		l.checkPolledDemand(feedPath, f)
 	case d.Subscribe == "" || d.Unsubscribe == "":
 		l.complain(path, `needs subscribe and unsubscribe: jq programs from an array of keys to messages, like '{subscribe: .}'`)
+	case slices.ContainsFunc(f.URL, hasKeysPlaceholder):
+		l.complain(feedPath+".url", "has {keys}, which is for polls; a WebSocket gets its keys from demand.subscribe")
+	case d.MinInterval != 0:
+		l.complain(path+".min_interval", "is for polls only")
 	}
 	if d.Allow == "" {
 		l.complain(path+".allow", "is missing: viewers choose the keys, so say which may reach the provider, like '^[A-Z.]{1,8}$'")
@@ -78,12 +87,16 @@ func (l *loader) checkPolledDemand(feedPath string, f *Feed) {
 	if f.Demand.Subscribe != "" || f.Demand.Unsubscribe != "" {
 		l.complain(feedPath+".demand", "subscribe and unsubscribe are for WebSocket feeds; a poll has {keys} in its url")
 	}
+	path := feedPath + ".demand.min_interval"
+	if _, written := l.origin[path]; written || f.Demand.MinInterval != 0 {
+		within(l, path, f.Demand.MinInterval, 100*time.Millisecond, 24*time.Hour)
+	}
 	for i, address := range f.URL {
 		const mark = "0keys0"
 		at := fmt.Sprintf("%s.url[%d]", feedPath, i)
 		u, err := url.Parse(strings.ReplaceAll(address, keysPlaceholder, mark))
 		switch {
-		case !strings.Contains(address, keysPlaceholder):
+		case !hasKeysPlaceholder(address):
 			l.complain(at, "needs {keys} with demand, as in ?symbols={keys}")
 		case err != nil || strings.Contains(u.Scheme+u.User.String()+u.Host+u.Fragment, mark):
 			l.complain(at, "may have {keys} only in its path or query, or viewers would choose where the feed's credentials go")

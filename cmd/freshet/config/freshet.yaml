@@ -289,6 +289,13 @@ feeds: []
 #      always: [SPY]                    # subscribed even without viewers
 #      max_keys: 1000                   # the provider's limit; further keys wait
 #      mirrors: [10.0.0.0/8]            # addresses and networks of mirrors, which are exempt from one client's share
+#  - url: https://provider.example/funds?symbols={keys}
+#    poll: 1m
+#    topic: quotes/funds
+#    event_key: "{symbol}"
+#    demand:
+#      allow: '^[A-Z]{5}$'
+#      min_interval: 750ms              # the least time between requests that new keys bring forward
 #  - url: https://provider.example/live
 #    poll: 15s                          # request this often; publish what changed, remove the keys that vanished
 #    topic: matches/live

@@ -7,6 +7,7 @@
 package keyplan
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -18,6 +19,9 @@ import (
 	"freshet/cmd/freshet/internal/transform"
 	"freshet/relay/audience"
 )
+
+// defaultMinInterval leaves a quarter of a key's second for its way to the relay that pulls.
+const defaultMinInterval = 750 * time.Millisecond
 
 // A Plan is the origin.KeyPlan of one feed.
 type Plan struct {
@@ -297,6 +301,11 @@ func (p *Plan) HasValue(key string, has bool) {
 	if p.places != nil {
 		p.places.setValue(key, has, time.Now())
 	}
+}
+
+// EarlyPollInterval returns demand.min_interval, or its default.
+func (p *Plan) EarlyPollInterval() time.Duration {
+	return cmp.Or(p.settings.MinInterval, defaultMinInterval)
 }
 
 // Status counts the keys. They are all 0 while the plan is not known.
