@@ -3,11 +3,13 @@ package conform
 import (
 	"flag"
 	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -85,6 +87,56 @@ var appScenarios = []scenario{
 		s.follow(command{Keys: []string{"e*"}})
 		s.shows("a key whose first byte matches", values{"e\u0301": "2"})
 	}},
+	{name: "apps/expiry-during-an-outage", play: playExpiryDuringOutage},
+	{name: "apps/heartbeats-are-no-change", play: playHeartbeatsAreNoChange},
+	{name: "apps/large-snapshot", play: playLargeSnapshot},
+}
+
+// A phone has been offline for long, and its token has expired when the network returns.
+func playExpiryDuringOutage(s *stage) {
+	const leastLongBackoff = 15 * time.Second // after five failures
+	_, c := s.startPrivate(rig.Settings{}, issue(-time.Minute))
+	s.proxy.Refuse(http.StatusBadGateway)
+	s.follow(c)
+	s.await("connect", func() bool { return s.refusals() > 0 })
+	s.await("connect at once when it is resumed", func() bool {
+		s.do("resume")
+		s.pass(observation / 4) // for the attempt to fail
+		return s.refusals() > 7
+	})
+	s.proxy.Refuse(rig.Accept)
+	s.do("resume")
+	s.shows("the snapshot with a new token", bothQuotes)
+	all := s.proxy.Connections()
+	expired, renewed := all[len(all)-2], all[len(all)-1]
+	s.check("replace an expired token without the outage's backoff", renewed.Began.Sub(expired.Began) < leastLongBackoff)
+}
+
+func playHeartbeatsAreNoChange(s *stage) {
+	const heartbeats = 8
+	s.followQuote(quickHeartbeats, command{})
+	reported := len(s.reports())
+	enough := s.received("freshet.heartbeat") + heartbeats
+	s.await("stay connected", func() bool { return s.received("freshet.heartbeat") >= enough })
+	// A report of the snapshot may still have been under way.
+	s.check("notify no listener of a heartbeat", len(s.reports())-reported < heartbeats/2)
+}
+
+// The text is ASCII, because Foundation on Linux crashes if a read ends inside a character.
+func playLargeSnapshot(s *stage) {
+	s.start(rig.Settings{})
+	want := values{"large": strings.Repeat(`{"a":"}"}`, 5000)}
+	for i := range 500 {
+		want[strconv.Itoa(i)] = strings.Repeat("}", i%50)
+	}
+	var items []rig.Item
+	for key, data := range want {
+		items = append(items, rig.Item{Topic: quotes, Key: key, Data: data})
+	}
+	s.publish(items...)
+	s.follow(command{})
+	s.shows("a snapshot that takes many reads", want)
+	s.check("read it on one connection", len(s.proxy.Connections()) == 1)
 }
 
 // It must not be parallel, since it changes the list of scenarios.

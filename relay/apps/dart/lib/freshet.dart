@@ -100,6 +100,7 @@ class Following {
   String? _token;
   int _failures = 0; // since the last freshet.open
   bool _wasForbidden = false; // the relay's last answer was 4403
+  bool _wasUnauthorized = false; // the last attempt got 4401; none opened since
   bool _isPaused = false;
 
   /// The status of the connection.
@@ -247,11 +248,13 @@ class Following {
     _watch();
     final message = jsonDecode(text) as Map<String, Object?>;
     _replica.apply(message);
+    if (message['event'] == 'freshet.heartbeat') return;
     if (message['event'] == 'freshet.open') {
       _status = Status.live;
       _detail = null;
       _failures = 0;
       _wasForbidden = false;
+      _wasUnauthorized = false;
     }
     if (message['event'] == 'freshet.error') {
       _reconnect(); // the relay has rejected the filter, and will say why
@@ -274,6 +277,8 @@ class Following {
     final backoff = min(30000, 1000 << min<int>(_failures, 5));
     final delay = backoff - Random().nextInt(backoff ~/ 2);
     _failures++;
+    final isRepeated = _wasUnauthorized;
+    _wasUnauthorized = code == 4401;
     if (code == 1000 && reason == 'the topic has ended') {
       _detail = null;
       _replica.needsSnapshot ? _reconnect() : _disconnect(Status.ended);
@@ -284,7 +289,7 @@ class Following {
         // A revocation covers the rest of its second.
         _reconnect(max(delay, 1000));
       } else {
-        _reconnect(_failures == 1 ? 0 : delay);
+        _reconnect(isRepeated ? delay : 0);
       }
     } else if (code >= 4400 && code < 4500) {
       _disconnect(Status.refused);

@@ -12,6 +12,7 @@ class Client {
   token = null;
   failures = 0; // attempts since the last freshet.open
   forbidden = false; // the relay's last answer was 4403
+  unauthorized = false; // the last attempt got 4401, and none has opened since
   unconfirmed = new Set(); // topics that owe freshet.keys
   attempt = null; // { socket, open }; null between attempts
   timer = null; // the watchdog of an attempt, or the wait for the next
@@ -119,12 +120,13 @@ class Client {
       this.token = null;
       this.forbidden = code === 4403;
       if (this.forbidden) delay = Math.max(delay, 1000);
-      else if (this.failures === 0) delay = 0;
+      else if (!this.unauthorized) delay = 0;
       if (asked && !obeys("at-once")) delay = Number(asked[1]);
     } else if (asked && obeys("retry")) {
       delay = Number(asked[1]);
     }
     this.failures++;
+    this.unauthorized = code === 4401;
     this.disconnect();
     this.timer = setTimeout(() => this.connect(), obeys("backoff") ? delay : 0);
   }
@@ -158,6 +160,7 @@ class Client {
       case "freshet.open":
         this.status = "live";
         this.failures = 0;
+        this.unauthorized = false;
         this.forbidden = false;
         if (obeys("source-reset")) for (const each of this.topics.values()) each.down = false;
         break;

@@ -37,6 +37,33 @@ public func follow(
 
 private let endReason = "the topic has ended"
 
+/// Foundation's default, 1 MiB, is below the largest event.
+private let maximumMessageSize = 64 << 20
+
+/// Decodes the messages of one connection.
+///
+/// Foundation on Linux delivers each read from the network as a message, so it is joined here. No
+/// proper prefix of a JSON object is valid JSON. If the pieces never become valid, the timer of
+/// rule 5 ends the connection.
+private struct MessageReader {
+  private var pieces = Data()
+
+  /// Returns the message that a text completes, or nil if more is to come.
+  mutating func read(_ text: String) throws -> Message? {
+    pieces.append(contentsOf: text.utf8)
+    do {
+      let message = try JSONDecoder().decode(Message.self, from: pieces)
+      pieces = Data()
+      return message
+    } catch {
+      #if canImport(FoundationNetworking)
+        if pieces.count < maximumMessageSize { return nil }
+      #endif
+      throw error
+    }
+  }
+}
+
 private struct Options {
   let relay: URL
   let delta: Bool
@@ -69,6 +96,7 @@ public final class Following {
   private var token: String?
   private var failures = 0  // since the last freshet.open
   private var wasForbidden = false  // the relay's last answer was 4403
+  private var wasUnauthorized = false  // the last attempt got 4401, and none has opened since
   private var isPaused = false
   private var isClosed = false
 
@@ -191,15 +219,16 @@ public final class Following {
       token = trimmed
     }
     let socket = options.session.webSocketTask(with: try handshake(withOrigin: withOrigin))
-    socket.maximumMessageSize = 64 << 20  // the default, 1 MiB, is below the largest event
+    socket.maximumMessageSize = maximumMessageSize
     self.socket = socket
     socket.resume()
+    var reader = MessageReader()
     do {
       while true {
         let frame = try await socket.receive()
         try Task.checkCancellation()
-        if case .string(let text) = frame {
-          try receive(JSONDecoder().decode(Message.self, from: Data(text.utf8)))
+        if case .string(let text) = frame, let message = try reader.read(text) {
+          try receive(message)
         }
       }
     } catch {
@@ -278,11 +307,13 @@ public final class Following {
   private func receive(_ message: Message) throws {
     watch()
     try replica.apply(message)
+    if message.event == "freshet.heartbeat" { return }
     if message.event == "freshet.open" {
       status = .live
       detail = nil
       failures = 0
       wasForbidden = false
+      wasUnauthorized = false
     }
     if message.event == "freshet.error" {
       reconnect()  // the relay has rejected the filter, and will say why
@@ -328,6 +359,8 @@ public final class Following {
     let backoff = min(30_000, 1000 << min(failures, 5))
     let delay = Duration.milliseconds(Int.random(in: backoff / 2...backoff))
     failures += 1
+    let isRepeated = wasUnauthorized
+    wasUnauthorized = code == 4401
     if code == 1000 && reason == endReason {
       detail = nil
       replica.needsSnapshot ? reconnect() : disconnect(.ended)
@@ -337,7 +370,7 @@ public final class Following {
       if wasForbidden {
         reconnect(after: max(delay, .seconds(1)))  // a revocation covers the rest of its second
       } else {
-        reconnect(after: failures == 1 ? .zero : delay)
+        reconnect(after: isRepeated ? delay : .zero)
       }
     } else if (4400..<4500).contains(code) {
       disconnect(.refused)

@@ -78,6 +78,11 @@ public final class Following implements Closeable {
     }
 
     @Override
+    public boolean containsKey(Object key) {
+      return data.containsKey(key);
+    }
+
+    @Override
     public Set<Entry<String, String>> entrySet() {
       return data.entrySet();
     }
@@ -182,6 +187,7 @@ public final class Following implements Closeable {
   private String token;
   private int failures; // since the last freshet.open
   private boolean wasForbidden; // the relay's last answer was 4403
+  private boolean wasUnauthorized; // the last attempt got 4401, and none has opened since
   private boolean isPaused;
   private boolean isNotifying;
 
@@ -301,6 +307,8 @@ public final class Following implements Closeable {
     long backoff = Math.min(30_000, 1000L << Math.min(failures, 5));
     long delay = (long) (backoff * (1 + Math.random()) / 2);
     failures++;
+    final boolean isRepeated = wasUnauthorized;
+    wasUnauthorized = code == 4401;
     if (code == 1000 && reason.equals("the topic has ended")) {
       detail = null;
       if (replica.needsSnapshot()) {
@@ -314,7 +322,7 @@ public final class Following implements Closeable {
       if (wasForbidden) {
         reconnect(Math.max(delay, 1000)); // a revocation covers the rest of its second
       } else {
-        reconnect(failures == 1 ? 0 : delay);
+        reconnect(isRepeated ? delay : 0);
       }
     } else if (code >= 4400 && code < 4500) {
       disconnect(Status.REFUSED);
@@ -413,11 +421,15 @@ public final class Following implements Closeable {
         closed(CUT, e.toString());
         return;
       }
+      if (event.equals("freshet.heartbeat")) {
+        return;
+      }
       if (event.equals("freshet.open")) {
         status = Status.LIVE;
         detail = null;
         failures = 0;
         wasForbidden = false;
+        wasUnauthorized = false;
       }
       if (event.equals("freshet.error")) {
         reconnect(0); // the relay has rejected the filter, and will say why
