@@ -39,7 +39,9 @@ func (b *batch) doubt(topic, key string) {
 // each key's newest event, so later subscribers lack the rest.
 func (p *pull) isBareChange(ctx context.Context, e *sse.Event) (bool, error) {
 	s := p.source
-	if s.Snapshot == "" || s.Updates != "" || s.Transform != nil || e.Key == "" || e.Remove {
+	passesChanges := s.Snapshot != "" && s.Updates == "" && s.Transform == nil
+	setsKey := e.Key != "" && !e.Remove
+	if !passesChanges || !setsKey {
 		return false, nil
 	}
 	topic := p.address(e)

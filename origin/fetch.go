@@ -115,7 +115,9 @@ func (p *pull) fetchTarget(link string) (target string, own bool, err error) {
 		return "", false, errors.New("it is for HTTP and WebSocket feeds only")
 	}
 	to, err := base.Parse(link)
-	if err != nil || link == "" || to.Hostname() == "" || to.Scheme != "http" && to.Scheme != "https" {
+	hasHost := err == nil && to.Hostname() != ""
+	isHTTP := err == nil && (to.Scheme == "http" || to.Scheme == "https")
+	if link == "" || !hasHost || !isHTTP {
 		return "", false, errors.New("the URL must be relative, or http(s)://HOST/PATH")
 	}
 	to.User, to.Fragment = nil, ""
