@@ -26,21 +26,27 @@ type Counts struct {
 func Read(relays ...prometheus.Gatherer) (Counts, error) {
 	var c Counts
 	for _, relay := range relays {
-		families, err := relay.Gather()
+		sums, err := Sums(relay)
 		if err != nil {
 			return c, err
-		}
-		sums := map[string]float64{}
-		for _, family := range families {
-			for _, m := range family.GetMetric() {
-				sums[family.GetName()] += m.GetCounter().GetValue()
-			}
 		}
 		if err := c.Add(sums); err != nil {
 			return c, err
 		}
 	}
 	return c, nil
+}
+
+// Sums returns a relay's counters and gauges by name, each summed over its labels.
+func Sums(relay prometheus.Gatherer) (map[string]float64, error) {
+	families, err := relay.Gather()
+	sums := map[string]float64{}
+	for _, family := range families {
+		for _, m := range family.GetMetric() {
+			sums[family.GetName()] += m.GetCounter().GetValue() + m.GetGauge().GetValue()
+		}
+	}
+	return sums, err
 }
 
 // Add adds one relay, given its metrics by name, each summed over its labels.

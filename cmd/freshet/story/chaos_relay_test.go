@@ -102,6 +102,7 @@ func (r *chaosRelay) launchProcess() (execution, error) {
 	if err != nil {
 		return nil, err
 	}
+	expectRest(r.t, metricsOf(process))
 	return process, nil
 }
 
@@ -140,11 +141,12 @@ func (r *chaosRelay) resume() error {
 	return r.process.Resume()
 }
 
-// end ends the process, whatever state it is in.
+// end is the cleanup that ends the process, whatever state it is in.
 func (r *chaosRelay) end() {
 	if r.process == nil {
 		return
 	}
+	checkRestAtLast(r.t)
 	_ = r.process.Kill() // it may have ended
 }
 

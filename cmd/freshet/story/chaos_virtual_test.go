@@ -12,9 +12,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"freshet/cluster"
 	"freshet/cluster/agree"
 	"freshet/cluster/faultnet"
+	"freshet/cluster/rest"
 	"freshet/relay"
 	"freshet/relay/access"
 )
@@ -76,10 +79,12 @@ func (v *virtualRelay) start(t *testing.T, join []string) error {
 	const events, bytes, age = 4096, 1 << 20, time.Hour
 	n := cluster.New(v.name, nil)
 	n.LogHandlers, n.Log, n.Network = map[string]func(string, []agree.Entry){}, log, host
+	registry := prometheus.NewRegistry()
+	n.Metrics = registry
 	n.Gossip, n.Links, n.Join, n.Keys = ":7946", ":7947", join, [][]byte{[]byte(strings.Repeat("k", 32))}
 	n.Limits, n.Topics, n.PublishKeys = agree.Limits{Events: events, Bytes: bytes, Age: age}, 1000, 200_000
 	r, err := relay.New(relay.Config{
-		Logs: n, Log: log, Access: access.Config{Publishers: []access.Publisher{{Token: chaosToken}}},
+		Logs: n, Log: log, Metrics: registry, Access: access.Config{Publishers: []access.Publisher{{Token: chaosToken}}},
 		Topics: relay.Topics{Events: events, Bytes: bytes, Age: age}, Limits: relay.Limits{AddressShare: 1},
 		Retry: 50 * time.Millisecond, Drain: time.Second,
 	})
@@ -118,6 +123,12 @@ func (v *virtualRelay) start(t *testing.T, join []string) error {
 		}
 	}()
 	<-n.Joined()
+	expectRest(t, func() (map[string]float64, error) {
+		if living.Err() != nil {
+			return nil, nil
+		}
+		return rest.Sums(registry)
+	})
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"freshet/cluster/rest"
 	"freshet/cmd/freshet/admin"
+	"freshet/cmd/freshet/child"
 	"freshet/cmd/freshet/config"
 )
 
@@ -17,22 +18,59 @@ import (
 // the tests in virtual time.
 const restWindow = 100 * time.Millisecond
 
-// unrested has, by test, the clusterStage that checkRest has yet to see at rest.
+// unrested has, by test, the restingCluster that checkRest has yet to see at rest.
 var unrested sync.Map
+
+// A restingCluster is the relays that a test has started: in this process, as processes, or in virtual time.
+type restingCluster struct {
+	mu     sync.Mutex
+	relays []metricsReader
+}
+
+// A metricsReader returns a relay's metrics by series, or nil if the relay does not run.
+type metricsReader func() (map[string]float64, error)
+
+// expectRest adds a relay to those that must come to rest at the end of the test. The cleanup that stops
+// the relay must call checkRestAtLast first.
+func expectRest(t testing.TB, relay metricsReader) {
+	stored, _ := unrested.LoadOrStore(t, &restingCluster{})
+	c := stored.(*restingCluster)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.relays = append(c.relays, relay)
+}
+
+// checkRestAtLast is the last call of checkRest. Once a relay stops, the others take over its topics.
+func checkRestAtLast(t testing.TB) {
+	checkRest(t)
+	unrested.Delete(t)
+}
+
+// metricsOf reads a process's metrics until it ends.
+func metricsOf(process *child.Process) metricsReader {
+	return func() (map[string]float64, error) {
+		select {
+		case <-process.Ended():
+			return nil, nil
+		default:
+			return admin.Metrics(context.Background(), process.URL("admin"))
+		}
+	}
+}
 
 // checkRest wants a story's cluster to come to rest. It is a cleanup that precedes those of watchers
 // and relays, so idle viewers are still there. While clients or providers are active, it leaves the
 // check to its next call.
 func checkRest(t testing.TB) {
-	stage, found := unrested.Load(t)
+	stored, found := unrested.Load(t)
 	if !found || t.Failed() {
 		return
 	}
-	s := stage.(*clusterStage)
+	c := stored.(*restingCluster)
 	deadline := time.Now().Add(patience)
-	for before := s.readWork(); ; {
+	for before := c.readWork(t); ; {
 		time.Sleep(restWindow)
-		after := s.readWork()
+		after := c.readWork(t)
 		err := rest.Check(before.Counts, after.Counts, restWindow)
 		switch {
 		case after.delayed > 0:
@@ -60,11 +98,15 @@ type work struct {
 	publishing bool
 }
 
-func (s *clusterStage) readWork() (w work) {
-	for _, m := range s.running() {
-		series, err := admin.Metrics(context.Background(), m.admin)
+func (c *restingCluster) readWork(t testing.TB) (w work) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, read := range c.relays {
+		series, err := read()
 		if err != nil {
-			s.t.Errorf("%s: %v", m.name, err)
+			t.Errorf("read a relay's metrics: %v", err)
+		}
+		if err != nil || series == nil {
 			continue
 		}
 		sums := map[string]float64{}
@@ -73,7 +115,7 @@ func (s *clusterStage) readWork() (w work) {
 			sums[name] += value
 		}
 		if err := w.Add(sums); err != nil {
-			s.t.Errorf("%s: %v", m.name, err)
+			t.Error(err)
 		}
 		w.delayed += sums["freshet_cluster_delayed_takeovers_total"]
 		w.inputs += sums["freshet_relay_publishes_total"] + sums["freshet_relay_subscribes_total"]

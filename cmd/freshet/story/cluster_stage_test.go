@@ -56,7 +56,6 @@ type member struct {
 func newClusterStage(t testing.TB, n int, set ...func(*config.Config)) *clusterStage {
 	t.Helper()
 	s := &clusterStage{t: t, net: faultnet.New()}
-	unrested.Store(t, s)
 	var all sync.WaitGroup
 	for i := range n {
 		m := s.add(fmt.Sprintf("r%d", i+1), set...)
@@ -134,11 +133,16 @@ func (m *member) start() {
 	})
 	stop := m.stop
 	t.Cleanup(func() {
-		checkRest(t)
-		unrested.Delete(t) // the others take over from here on
+		checkRestAtLast(t)
 		if err := stop(); err != nil {
 			t.Errorf("%s: %v", m.name, err)
 		}
+	})
+	expectRest(t, func() (map[string]float64, error) {
+		if m.service != s || !m.up.Load() {
+			return nil, nil
+		}
+		return admin.Metrics(context.Background(), s.AdminURL())
 	})
 	select {
 	case <-ready:

@@ -124,6 +124,7 @@ func TestMirrorStory(t *testing.T) {
 		}
 	}
 
+	checkRest(t)
 	for _, p := range programs[:relays] {
 		_ = p.Kill()
 	}

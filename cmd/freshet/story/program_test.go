@@ -69,9 +69,16 @@ type program struct {
 }
 
 // startProgram runs "freshet run" with these flags until the test ends, and returns when the relay is ready.
+// The members of a cluster must come to rest; see checkRest.
 func startProgram(t testing.TB, flags ...string) *program {
 	t.Helper()
-	return startCommand(t, relayCommand(t, flags...))
+	p := startCommand(t, relayCommand(t, flags...))
+	isMember := p.URL("gossip") != ""
+	if isMember && p.URL("admin") != "" {
+		expectRest(t, metricsOf(p.Process))
+		t.Cleanup(func() { checkRestAtLast(t) })
+	}
+	return p
 }
 
 func startCommand(t testing.TB, cmd *exec.Cmd) *program {
