@@ -52,8 +52,10 @@ type truth struct {
 type modelSource struct {
 	name   string
 	values map[string]truth
-	// lost has the keys with an event that was lost or fails, since the last repair. They may be missing.
+	// lost has the keys with an event that fell into a gap since the last repair, so the source itself may
+	// lack them. failed has those with an event on which programs fail.
 	lost    map[string]bool
+	failed  map[string]bool
 	events  []int // ids of what was published
 	endedAt time.Time
 	erased  bool
@@ -110,6 +112,10 @@ func allKinds() []*kind {
 		},
 		{View: config.View{Match: "s/*", Prefix: "whole/", Transform: keyed + `{key: $key, ` + patchItem}, place: below("whole/"), value: mergedOf},
 		{
+			View:  config.View{Match: "every/*", Prefix: "joined/", Transform: keyed + `{key: $key, ` + patchItem},
+			reads: every, place: below("joined/every/"), value: mergedOf,
+		},
+		{
 			// The item is built in a way that no look at the text sees through.
 			View:  config.View{Match: "s/*", Prefix: "hidden/", Delay: time.Second, Transform: keyed + `{key: $key, data: .fields, remove: $remove, ("mer" + "ge"): (.whole | not)}`},
 			place: below("hidden/"), value: mergedOf,
@@ -160,7 +166,7 @@ func playSchedule(t *testing.T, seed uint64) {
 		m.addKind(false)
 	}
 	for _, name := range []string{"s/1", "s/2", "s/3", smallSource} {
-		m.sources = append(m.sources, &modelSource{name: name, values: map[string]truth{}, lost: map[string]bool{}})
+		m.sources = append(m.sources, &modelSource{name: name, values: map[string]truth{}, lost: map[string]bool{}, failed: map[string]bool{}})
 	}
 	relays := 1
 	if seed%12 == 0 {
@@ -300,7 +306,11 @@ func (m *model) lose(s *modelSource, byGap bool) {
 	if !existed && byGap { // a gap names no key, so a view can tell that a new one lacks a patch only within its backlog
 		bodies = append(bodies, m.change(s, key, false))
 	}
-	s.lost[key] = true
+	if byGap {
+		s.lost[key] = true
+	} else {
+		s.failed[key] = true
+	}
 	m.publish(s.name, bodies...)
 }
 
@@ -334,6 +344,7 @@ func (m *model) repairAll() {
 	for _, s := range live {
 		m.snapshot(s)
 		clear(s.lost)
+		clear(s.failed)
 	}
 	m.settle()
 }
@@ -365,8 +376,9 @@ func (m *model) checkValues(k *kind, s *modelSource, repaired bool) {
 		got, marked := m.valueOf(topic, outputKey)
 		// Keys that are not a source's name stay in a topic with several sources, and stay marked.
 		mayStay := k.Topic == "wide" || k.Prefix == "named/"
-		hasOneSource := outputKey == key
-		mayLack := s.lost[key] || s.isSmall() && !hasOneSource || m.restored
+		// A topic that the program names exists only through its one key, so nothing can mark its absence.
+		mayBeUnnamed := k.Prefix == "named/" && (s.failed[key] || s.isSmall())
+		mayLack := s.lost[key] || mayBeUnnamed || m.restored
 		switch {
 		case repaired && len(s.events) > 0 && (want != "" || !mayStay):
 			if got != want || marked && !mayStay {

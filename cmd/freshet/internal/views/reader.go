@@ -33,6 +33,9 @@ type reader struct {
 	// recordedAt is when a record was last attempted. Zero makes the next one due at once.
 	recordedAt time.Time
 
+	// markedAt is where the default output was last seen to have missingBody. A list's is in reach.
+	markedAt ringbuf.Position
+
 	// epochKey is the publish key for the events of epoch. Both only save its allocation.
 	epoch    uint64
 	epochKey string
@@ -65,6 +68,7 @@ type progress struct {
 
 	losses losses
 	repair repair
+	checks checks
 }
 
 type ending uint8
@@ -121,6 +125,7 @@ func (r *reader) place(body []byte, all layout) {
 		r.cursor, r.losses = ringbuf.CursorAfter(route.After), rec.losses // where a lost branch began
 	}
 	// Otherwise the record is of a former topic with this name, and all events are owed.
+	r.checks.wanted = r.losses.missing != noOutput
 }
 
 // sourceEnding returns how far the source itself has ended.
@@ -229,13 +234,3 @@ func inOrder(a, b []ringbuf.Event) []ringbuf.Event {
 
 // isMarked reports whether subscribers see a log's state as partial.
 func isMarked(ring *ringbuf.Ring) bool { return ring.Partial() || ring.Outdated(nil) }
-
-// isStale reports whether a key may have changed unseen since its newest event.
-func isStale(ring *ringbuf.Ring, newest *ringbuf.Event) bool {
-	// The state keeps no track of gaps for a value that it has dropped, or of a disk's gap.
-	if lostUpTo, partial := ring.LostUpTo(); partial && newest.At.Seq <= lostUpTo && hasGapAfter(ring, newest.At) {
-		return true
-	}
-	key, _ := ringbuf.KeyOf(newest.Body)
-	return ring.Outdated(nil) && ring.Outdated(ringbuf.NewKeySet([]string{string(key)}, nil).Filter())
-}

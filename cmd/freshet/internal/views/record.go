@@ -17,7 +17,7 @@ const (
 
 // A record is what a successor needs to continue a source. It is an event of the source's cursor log:
 //
-//	event: backlog=1766730000000&damaged=1&ending=1&failed=e8b7be43.71beeff9&key-lost=1&skipped=1&strays=1
+//	event: backlog=1766730000000&damaged=1&ending=1&failed=e8b7be43.71beeff9&key-lost=1&missing=1&opening=2&skipped=1&strays=1
 //	key: VIEW
 //	data: POSITION
 //
@@ -52,6 +52,12 @@ func (rec record) body(view string) []byte {
 	if rec.losses.keyLost {
 		fields.Set("key-lost", "1")
 	}
+	if rec.losses.missing != noOutput {
+		fields.Set("missing", strconv.Itoa(int(rec.losses.missing)))
+	}
+	if rec.losses.opening != opensUnknown {
+		fields.Set("opening", strconv.Itoa(int(rec.losses.opening)))
+	}
 	if rec.losses.strays {
 		fields.Set("strays", "1")
 	}
@@ -74,6 +80,12 @@ func parseRecord(body []byte) (rec record, ok bool) {
 	}
 	if n, err := strconv.ParseUint(fields.Get("ending"), 10, 8); err == nil {
 		rec.ending = min(ending(n), erased)
+	}
+	if n, err := strconv.ParseUint(fields.Get("missing"), 10, 8); err == nil {
+		rec.losses.missing = min(scope(n), allOutputs)
+	}
+	if n, err := strconv.ParseUint(fields.Get("opening"), 10, 8); err == nil {
+		rec.losses.opening = min(opening(n), opensWithPatch)
 	}
 	if ms, err := strconv.ParseInt(fields.Get("backlog"), 10, 64); err == nil {
 		rec.losses.backlogUntil = time.UnixMilli(ms)

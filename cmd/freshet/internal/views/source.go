@@ -100,17 +100,25 @@ func (v *view) dequeue() (*source, schedule) {
 	return s, was
 }
 
-// reschedule sets when a source whose step is accepted takes the next. A zero time is never. The
-// caller holds mu.
-func (v *view) reschedule(s *source, due, recordDue time.Time) {
+// reschedule sets when a source whose step is accepted takes the next: for an output, or for a record
+// or a check. A zero time is never. The caller holds mu.
+func (v *view) reschedule(s *source, due, upkeepDue time.Time) {
 	s.due, s.asleep = due, !due.IsZero()
 	if s.queued && due.IsZero() {
 		s.due = time.Now()
 	}
-	if due.IsZero() || !recordDue.IsZero() && recordDue.Before(due) {
-		due = recordDue
+	v.wakeAt(s, earlier(due, upkeepDue))
+}
+
+// earlier returns the earlier of two times, of which zero means never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() {
+		return b
 	}
-	v.wakeAt(s, due)
+	if b.IsZero() || a.Before(b) {
+		return a
+	}
+	return b
 }
 
 // retry repeats a failed step, after about as long as it is overdue. The caller holds mu.

@@ -11,8 +11,8 @@ import (
 // the programs that read its output do. If the state alone would leave an output with other values, the
 // view begins with the oldest event instead.
 //
-// A view without a program may have begun with the state when nothing needed more. Its record says so,
-// and a later view that finds patches in its output treats the earlier ones as evicted.
+// A view without a program may have begun with the state, or conflated, when nothing needed more. Its record
+// says so, and a later view that finds patches in its output treats the earlier ones as evicted.
 
 // A place is a key of an output topic.
 type place struct{ topic, key string }
@@ -36,7 +36,8 @@ func (r *reader) start(all layout) {
 	created := int64(ring.Before(ringbuf.CursorAfter(1)).Epoch >> ringbuf.RandomBits)
 	if at.Seq() == 0 || at == ring.Oldest() && created >= r.began.Unix() {
 		// The view is owed all events. But a copy that is older than the view may have skipped some.
-		if created > r.began.Unix() || len(all.copiersOf(r.topic)) == 0 {
+		first, _, _ := ring.Step(new(ring.Oldest()))
+		if first.Commit.After(r.began) || len(all.copiersOf(r.topic)) == 0 {
 			return
 		}
 		at = ringbuf.Cursor{}
@@ -120,7 +121,7 @@ func (s *step) endTrial() *need {
 	return nil
 }
 
-// hasSkipped reports whether a topic is a copy that lacks events from before its beginning.
+// hasSkipped reports whether a topic is a copy that lacks some of its source's events.
 func (r *round) hasSkipped(topic string) (bool, *need) {
 	for _, w := range r.layout.copiersOf(topic) {
 		sources := []string{w.sources}

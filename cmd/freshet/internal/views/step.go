@@ -33,7 +33,7 @@ type round struct {
 	gapped map[string]bool
 
 	rings    map[string]*ringbuf.Ring // by topic: those that a step has needed, with all that the view has committed
-	listings map[string][]string      // by pattern: the sources that a step has needed
+	listings map[string][]string      // by pattern: the topics that a step has needed
 	bySource map[string]bool          // by list: whether all its keys are names of its sources
 	yields   map[writer]*yield        // by view and source: those that an audit has needed
 	audited  map[string]bool          // the outputs that a step has compared with all their sources
@@ -111,6 +111,7 @@ type fault struct {
 func (s *step) begin(r *reader, in *round, now time.Time) {
 	*s = step{reader: r, progress: r.progress, round: in, now: now, first: len(in.batch), current: current{items: s.current.items}}
 	in.reach.strays = in.reach.strays || s.losses.strays
+	s.checks.pace(now)
 }
 
 // A result is what remains of a step while its outputs are committed.
@@ -135,8 +136,11 @@ func (s *step) advance() *need {
 	if !s.begun {
 		// An erased source has nothing left to pass on.
 		if s.log.Erased {
-			s.trial, s.queue, s.repair = nil, nil, repair{}
+			s.trial, s.queue = nil, nil
 			s.cursor = ringbuf.CursorAfter(s.log.Head)
+			if s.ending != erased { // afterwards, the outputs are audited without this source
+				s.repair = repair{}
+			}
 		}
 		// A new source may need a trial.
 		if s.trial != nil && !s.try() {
@@ -148,7 +152,10 @@ func (s *step) advance() *need {
 				return need
 			}
 		}
-		// A repair compares the outputs as they are committed, so it takes steps of its own.
+		// A repair or a check compares the outputs as they are committed, so it takes steps of its own.
+		if s.checks.wanted && !s.checks.notBefore.After(s.now) && !s.repair.isDue() {
+			s.beginCheck()
+		}
 		if s.repair.isDue() {
 			s.due = s.now
 			return s.continueRepair()
@@ -303,7 +310,7 @@ func (s *step) catchUp() bool {
 	ring, from := s.log.Ring, s.cursor
 	events, _, lost := ring.Changes(&from, ringbuf.StateQuery{Since: s.cursor, UpTo: ringbuf.CursorAfter(s.log.Head), Bytes: math.MaxInt})
 	oldest := min(ring.Oldest().Seq(), s.log.Head)
-	if lost || ring.MissedUnkeyed(s.cursor) {
+	if lost || ring.MissedUnkeyed(s.cursor) || s.hasPatchesBehind(events) {
 		return false
 	}
 	for i := range events {
@@ -312,7 +319,17 @@ func (s *step) catchUp() bool {
 		}
 	}
 	s.cursor = ringbuf.CursorAfter(oldest) // the rest of the log may have events without a key
+	s.noteSkip()
 	return true
+}
+
+// noteSkip is called when conflation leaves out events. A view that is added behind this one reads that in
+// the record, so the first time, one is committed together with the step's outputs.
+func (s *step) noteSkip() {
+	if !s.losses.skipped {
+		s.losses.skipped, s.reader.losses.skipped = true, true
+		s.recorded, s.recordedAt = milestone{}, time.Time{}
+	}
 }
 
 func (s *step) report(reason string, err error) { s.faults = append(s.faults, fault{reason, err}) }
@@ -323,38 +340,7 @@ func (s *step) arrange() {
 	if s.mayName() {
 		slices.SortStableFunc(outputs, func(a, b ringbuf.Submission) int { return strings.Compare(a.Log, b.Log) })
 	}
-	if s.Every == 0 || len(outputs) < 2 {
-		return
+	if s.Every > 0 && len(outputs) > 1 {
+		s.conflate()
 	}
-	var newest ringbuf.Compaction[int]
-	var name []byte
-	for i := range outputs {
-		name = name[:0]
-		h := ringbuf.HeaderOf(outputs[i].Entry.Body)
-		if len(h.Key) > 0 && h.Mark != ringbuf.Replaces { // that is about all keys
-			name = append(append(append(name, outputs[i].Log...), 0), h.Key...)
-			name = append(append(name, '\n'), s.seriesOf(outputs, i)...)
-		}
-		newest.Add(name, i)
-	}
-	kept := outputs[:0]
-	for i := range newest.All() {
-		kept = append(kept, outputs[i])
-	}
-	clear(outputs[len(kept):])
-	s.round.batch = s.round.batch[:s.first+len(kept)]
-}
-
-// seriesOf returns the publish key within which an output is conflated. With a program, a successor may
-// end its step earlier than this one. The output's owner drops what it then repeats only if each series
-// has committed its last number, so the events of a later epoch replace none of an earlier one.
-func (s *step) seriesOf(outputs []ringbuf.Submission, i int) string {
-	isEnd := s.ending != s.reader.ending && i == len(outputs)-1
-	switch {
-	case s.program == nil:
-		return ""
-	case isEnd:
-		return s.current.key
-	}
-	return outputs[i].Key
 }

@@ -19,7 +19,9 @@ import (
 //	a source has strayed  all keys of the list, or all topics below the prefix
 //
 // As with a feed, the topics come from the cluster's index, a topic whose newest event is a gap gets no
-// second one, and a topic that begins in the backlog behind a loss gets the gap first.
+// second one, and a topic that begins in the backlog behind a loss gets the gap first. Unlike a feed, a
+// view repeats its steps after a failover and must then output the same. So its backlog is measured in
+// commit times and recorded, while a feed's ends when the provider pauses.
 
 const (
 	backlogTime = time.Second // events that were committed so soon after a loss are its backlog
@@ -43,9 +45,23 @@ type losses struct {
 	// failed has the checksums of the source's keys on which the program has failed, and which have had no
 	// item since; the oldest first. Copies of progress share it, so it is never changed in place.
 	failed []uint32
-	// skipped says that the view began with the source's state, and left out earlier events.
+	// skipped says that the view has left out events: it began with the source's state, or has conflated.
 	skipped bool
+	// missing has the outputs that may lack a key of the source, until a check finds that they do not.
+	missing scope
+	// opening is how the source begins its keys.
+	opening opening
 }
+
+// An opening says whether a patch for an unknown key is the sign of a lost value.
+type opening uint8
+
+const (
+	opensUnknown   opening = iota // the source has written no value
+	opensWhole                    // it has written whole values, and begun no key with a patch
+	opensWholeLost                // the same, and events were lost since its last restatement: that is the sign
+	opensWithPatch                // it has begun a key with a patch; this is final
+)
 
 // fail notes that an event of the source's key is lost. The key can be empty.
 func (l *losses) fail(key []byte) {
@@ -69,7 +85,8 @@ func (l *losses) clear(key []byte) {
 
 // reach is what a view knows about its outputs at this relay.
 type reach struct {
-	strays bool // some source has losses.strays
+	strays   bool             // some source has losses.strays
+	markedAt ringbuf.Position // where the list was last seen to have missingBody
 
 	// named and defaults have the topics below the prefix that exist, and do not end with a gap: those of
 	// the index at listedAt, changed by all outputs since. They are nil while there is no listing.
@@ -138,6 +155,11 @@ func (s *step) noteGap(topic string, key *string) {
 // writeLoss appends a gap for each output that the current input may concern. That is a gap, or an
 // event on which the program has failed.
 func (s *step) writeLoss(h *ringbuf.Header) *need {
+	if s.program != nil {
+		if need := s.round.needRings(s.output); need != nil {
+			return need
+		}
+	}
 	topics, key := []string{s.output}, h.GapKey
 	switch {
 	case s.mayName():
@@ -146,9 +168,6 @@ func (s *step) writeLoss(h *ringbuf.Header) *need {
 		}
 		key, topics = nil, s.topicsInReach()
 	case s.program != nil:
-		if need := s.round.needRings(s.output); need != nil {
-			return need
-		}
 		key = s.keyInReach()
 	}
 	// A source's repair begins with a gap. In an output with other sources that would undo their repairs,
@@ -162,20 +181,29 @@ func (s *step) writeLoss(h *ringbuf.Header) *need {
 			return !s.writesAlone(topic) && isMarked(s.round.rings[topic])
 		})
 	}
-	// An output lacks the keys that its source has lost unseen. One with further sources is not made partial
-	// for that: it would stay so until all of those are repaired, though they have lost nothing.
-	lacksKeys := h.Partial || h.Reason == ringbuf.GapUnknown && s.log.Ring.Partial()
+	// Outputs lack the keys that the source has lost unseen. Its own is partial at once, and a check marks others.
+	isDamage := h.Reason == ringbuf.GapUnknown
+	lacksKeys := h.Partial || isDamage && s.log.Ring.Partial()
+	hasOwnOutput := !s.isList() && s.writesAlone(s.output)
+	if lacksKeys {
+		s.noteUnreadKeys()
+	}
 	for _, topic := range topics {
-		isOwnOutput := topic == s.output && !s.isList()
-		if lacksKeys && isOwnOutput && s.writesAlone(topic) {
+		if lacksKeys && hasOwnOutput && topic == s.output {
 			s.emit(s.outputLog, 0, partialBody(topic))
 			s.noteGap(topic, nil)
 		} else {
 			s.emitGap(topic, 0, key)
 		}
 	}
+	if h.Op != ringbuf.OpControl {
+		s.noteFailure(h)
+	}
 	if h.Op == ringbuf.OpSet {
 		s.losses.fail(h.Key)
+	}
+	if s.losses.opening == opensWhole {
+		s.losses.opening = opensWholeLost
 	}
 	lostAt := s.current.Commit
 	if lostAt.IsZero() { // the gap is the view's own, and the whole log is behind it
@@ -184,7 +212,7 @@ func (s *step) writeLoss(h *ringbuf.Header) *need {
 	if s.program != nil {
 		s.losses.backlogUntil, s.losses.keyLost = lostAt.Add(backlogTime), s.isList()
 	}
-	if h.Reason == ringbuf.GapUnknown || h.Partial {
+	if isDamage || h.Partial {
 		s.losses.damaged = true
 	}
 	s.repair.interrupt()
@@ -285,5 +313,6 @@ func (s *step) mayHaveMissed(output *ringbuf.Ring, key string) bool {
 	sourceKey, _ := ringbuf.KeyOf(s.current.Body)
 	sawAll := source.LossCause() != ringbuf.LostElsewhere && s.wholeAfter == 0 && !s.losses.damaged
 	lacksEvents := len(sourceKey) > 0 && source.Partial() && !sawAll
-	return lacksEvents || s.losses.hasFailed(sourceKey) || s.inBacklog() || output.Outdated(nil)
+	lacksFirstValue := s.losses.opening == opensWholeLost || s.losses.hasFailed(sourceKey)
+	return lacksEvents || lacksFirstValue || s.inBacklog() || output.Outdated(nil)
 }

@@ -196,11 +196,11 @@ func TestLostFirstPatchIsMarkedLongAfterARestart(t *testing.T) {
 		r.stop()
 		r.start()
 		r.post("a", `other={"a":1}`, `gone={"a":1}`)
-		r.wantState("b", 2, false)
+		r.wantStates(2, true, "b") // it lacks k
 		r.post("a", `k={"b":1}`)
-		r.wantState("b", 3, true)
+		r.wantStates(3, true, "b")
 		r.post("a", "-k={}", `k={"c":1}`)
-		r.wantState("b", 3, false)
+		r.wantStates(3, false, "b")
 	})
 }
 

@@ -89,6 +89,9 @@ func (s *step) resolve(item *origin.Output) bool {
 		base, verdict := s.baseOf(e.Topic, e.Key)
 		switch {
 		case verdict == mergepatch.Reliable:
+			if base == nil && !s.isRestating() && !s.current.restated {
+				s.losses.opening = opensWithPatch
+			}
 		case s.isRestating(): // the source sends its whole state, so what the output had is void
 			base = nil
 		case item.Always:
@@ -101,6 +104,8 @@ func (s *step) resolve(item *origin.Output) bool {
 			return false
 		}
 		e.Data = mergepatch.Apply(base, e.Data)
+	case !e.Remove && s.losses.opening == opensUnknown:
+		s.losses.opening = opensWhole
 	}
 	t.set(e.Key, e.Data, e.Remove)
 	if e.Key == s.topic {
@@ -130,14 +135,27 @@ func (s *step) baseOf(topic, key string) ([]byte, mergepatch.Verdict) {
 		e, found := ring.Newest(key)
 		if _, removed := ringbuf.KeyOf(e.Body); found && !removed {
 			t.loaded[key] = true
-			t.Set(key, mergepatch.Base{Data: dataOf(e.Body), Outdated: isStale(ring, &e)})
+			t.Set(key, mergepatch.Base{Data: dataOf(e.Body), Outdated: s.isStale(topic, &e)})
 		} else {
-			t.LostKeys = !found && ring.Partial()
+			t.LostKeys = !found && s.mayHaveDropped(topic, key)
 			t.Gapped = s.mayHaveMissed(ring, key) && (!found || hasGapAfter(ring, e.At))
 		}
 	}
 	base, _ := t.Get(key)
 	return base.Data, t.Judge(key)
+}
+
+// isStale reports whether a key of an output may have changed unseen since its newest event.
+func (s *step) isStale(topic string, newest *ringbuf.Event) bool {
+	ring := s.round.rings[topic]
+	// The state keeps no track of gaps for a value that it has dropped, or of a disk's gap.
+	lostUpTo, partial := ring.LostUpTo()
+	precedesLoss := partial && newest.At.Seq <= lostUpTo && !s.isOnlyMarked(topic)
+	if precedesLoss && hasGapAfter(ring, newest.At) {
+		return true
+	}
+	key, _ := ringbuf.KeyOf(newest.Body)
+	return ring.Outdated(nil) && ring.Outdated(ringbuf.NewKeySet([]string{string(key)}, nil).Filter())
 }
 
 // awaitsRecord reports whether the cursor must be recorded before an event is passed on. A withheld patch

@@ -39,10 +39,12 @@ const (
 	repairDone repairStage = iota
 	repairPrunes
 	repairAudits
-	repairWaits // an output has stale values left, which the source may still remove
+	repairWaits    // an output has stale values left, which the source may still remove
+	repairChecks   // see step.check
+	repairConfirms // a check's marks are committed, and the reader notes where
 )
 
-func (r *repair) isDue() bool { return r.stage == repairPrunes || r.stage == repairAudits }
+func (r *repair) isDue() bool { return r.stage != repairDone && r.stage != repairWaits }
 
 // interrupt is called at a loss. Values that are stale after it need not be gone at the source.
 func (r *repair) interrupt() {
@@ -60,6 +62,9 @@ func (s *step) noteRepair(h *ringbuf.Header) {
 	if h.Op == ringbuf.OpControl && string(h.Type) == sse.TypeState {
 		r.restatesUntil = commit.Add(restateTime)
 		s.losses.damaged, s.losses.failed = false, nil
+		if s.losses.opening == opensWholeLost {
+			s.losses.opening = opensWhole
+		}
 	}
 	replacesOutput := h.Mark == ringbuf.Replaces && s.copies() // the mark itself passes
 	switch {
@@ -71,7 +76,7 @@ func (s *step) noteRepair(h *ringbuf.Header) {
 		r.stage, r.commit, r.auditAt = repairAudits, commit, 0
 	}
 	if h.Mark == ringbuf.Completes {
-		r.restatesUntil = time.Time{}
+		r.restatesUntil, s.losses.damaged = time.Time{}, false
 	}
 }
 
@@ -80,16 +85,19 @@ func (s *step) continueRepair() *need {
 	if need := s.round.needRings(s.output); need != nil {
 		return need
 	}
-	if !s.mayName() && !isMarked(s.round.rings[s.output]) {
+	isIntact := !s.mayName() && !isMarked(s.round.rings[s.output])
+	switch stage := s.repair.stage; {
+	case stage == repairConfirms:
+		s.isOnlyMarked(s.output)
+		s.repair.stage = repairDone
+		return nil
+	case stage == repairChecks && (!isIntact || s.losses.missing != noOutput):
+		return s.check()
+	case isIntact:
 		s.repair.stage = repairDone
 		return nil
 	}
-	if s.yield == nil {
-		s.yield = &yield{}
-		if s.ending == notEnded {
-			s.yield = s.yieldOf(s.rules, s.topic, s.log.Ring)
-		}
-	}
+	s.ensureYield()
 	topics := slices.AppendSeq([]string{s.output}, maps.Keys(s.yield.keys))
 	slices.Sort(topics)
 	topics = slices.Compact(topics)
@@ -119,9 +127,25 @@ type yield struct {
 	unsure bool
 }
 
+// ensureYield gives the step the yield of its own source.
+func (s *step) ensureYield() {
+	switch {
+	case s.yield != nil:
+	case s.ending != notEnded:
+		s.yield = &yield{}
+	case s.repair.stage == repairChecks && s.losses.damaged && s.hasInput():
+		s.yield = &yield{unsure: true} // the source may be repaired, but that has not reached the outputs
+	default:
+		s.yield = s.yieldOf(s.rules, s.topic, s.log.Ring)
+	}
+}
+
 // yieldOf runs a view's program over a source's state, and its retained events without a key.
 func (s *step) yieldOf(view *rules, source string, ring *ringbuf.Ring) *yield {
-	y := &yield{keys: map[string]map[string]bool{}, unsure: ring.Partial()}
+	if ring.Partial() {
+		return &yield{unsure: true}
+	}
+	y := &yield{keys: map[string]map[string]bool{}}
 	head := ring.Latest()
 	events := changes(ring, ringbuf.Cursor{}, head)
 	if view.program != nil {
@@ -137,23 +161,33 @@ func (s *step) yieldOf(view *rules, source string, ring *ringbuf.Ring) *yield {
 		}
 		y.keys[topic] = keys
 	}
-	for _, e := range events {
+	isChecked := s.repair.stage == repairChecks && view == s.rules && source == s.topic
+	for i, e := range events {
 		if y.unsure || s.round.stopping() {
 			y.unsure = true
 			break
 		}
 		h := ringbuf.HeaderOf(e.Body)
-		passed := !e.Commit.After(s.repair.commit) && !view.dueOf(e.Commit, s.now).After(s.now)
+		isDue := !view.dueOf(e.Commit, s.now).After(s.now)
+		passed := isDue && !e.Commit.After(s.repair.commit)
+		if isChecked {
+			passed = len(s.queue) == 0 && e.At.Seq <= s.cursor.Seq()
+		}
 		if view.program == nil {
 			note(view.outputOf(source), string(h.Key), passed, h.Op == ringbuf.OpRemove)
 			continue
 		}
 		items, err := view.run(s.round.runner, nil, source, e.Body)
-		y.unsure = err != nil && h.Op == ringbuf.OpSet
-		for i := range items {
+		// A list's key may come from the source's newest event, whether or not that has a key.
+		isListsValue := view.isList() && h.Op == ringbuf.OpUnkeyed && i == len(events)-1
+		isValue := h.Op == ringbuf.OpSet || isListsValue
+		awaitsItems := isChecked && len(items) > 0 && s.losses.hasFailed(h.Key)
+		y.unsure = isValue && (err != nil || awaitsItems)
+		for _, item := range items {
+			out := &item.Event
 			// The program may turn a removal into a value, but a restatement does not repeat that.
-			out := &items[i].Event
-			if out.Key != "" && (h.Op != ringbuf.OpRemove || out.Remove || !passed) {
+			isFromOldRemoval := passed && h.Op == ringbuf.OpRemove && !out.Remove
+			if out.Key != "" && !isFromOldRemoval {
 				note(out.Topic, out.Key, passed, out.Remove)
 			}
 		}
@@ -178,7 +212,7 @@ func (s *step) prune(topic string) {
 	for _, e := range own {
 		h := ringbuf.HeaderOf(e.Body)
 		_, yielded := s.yield.keys[topic][string(h.Key)]
-		if h.Op == ringbuf.OpSet && !yielded && isStale(ring, &e) {
+		if h.Op == ringbuf.OpSet && !yielded && s.isStale(topic, &e) {
 			s.emitAs(series, e.At.Seq, sse.LogName(topic), ringbuf.Removal(e.Body))
 		}
 	}
@@ -193,7 +227,8 @@ func (s *step) auditAll(topics []string) *need {
 			continue
 		}
 		lost := ringbuf.CursorAfter(lostUpTo)
-		if _, stale, _ := ring.Changes(new(ringbuf.Cursor), ringbuf.StateQuery{Since: lost, UpTo: lost}); stale {
+		_, hasOlderValues, _ := ring.Changes(new(ringbuf.Cursor), ringbuf.StateQuery{Since: lost, UpTo: lost})
+		if hasOlderValues && !s.isOnlyMarked(topic) {
 			next = repairWaits
 			continue
 		}
@@ -247,6 +282,9 @@ func (s *step) hasAllKeys(topic string) (bool, *need) {
 
 // hasKeys reports whether a state has a value or a removal for each of the keys that are true.
 func hasKeys(ring *ringbuf.Ring, keys map[string]bool) bool {
+	if len(keys) == 0 {
+		return true
+	}
 	missing := maps.Clone(keys)
 	for _, e := range changes(ring, ringbuf.Cursor{}, ring.Latest()) {
 		key, _ := ringbuf.KeyOf(e.Body)

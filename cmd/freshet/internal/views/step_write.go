@@ -25,6 +25,9 @@ func (s *step) write() (written bool, _ *need) {
 			s.emit(s.outputLog, 0, ringbuf.Reset(s.output))
 		}
 	case h.Op == ringbuf.OpControl && h.Mark == ringbuf.Completes: // no loss: see completeBody
+	case isMissingMark(&h): // no loss of values: a gap for those has come before
+		s.losses.damaged = true
+		s.noteUnreadKeys()
 	case h.Op == ringbuf.OpControl:
 		need := s.writeLoss(&h)
 		return need == nil, need
@@ -36,6 +39,7 @@ func (s *step) write() (written bool, _ *need) {
 		}
 	}
 	s.noteRepair(&h)
+	s.checks.wanted = s.checks.wanted || s.losses.missing != noOutput
 	return true, nil
 }
 
@@ -87,6 +91,9 @@ func (s *step) writeItems(h ringbuf.Header) (written bool, _ *need) {
 		first := len(s.round.batch)
 		c.err = s.emitItems()
 		if c.err == nil {
+			if s.isList() && s.losses.hasFailed(h.Key) { // the failure may have stopped another source's audit
+				s.checks.wanted = true
+			}
 			if len(c.items) > 0 || h.Op == ringbuf.OpRemove {
 				s.losses.clear(h.Key)
 			}
@@ -149,6 +156,10 @@ func (s *step) writeEnd() *need {
 	if !atOnce && s.waits(s.dueOf(s.log.Ended, s.now)) {
 		return nil
 	}
+	if s.checks.wanted && ending == ended && !s.isList() { // an ended topic takes no mark
+		s.beginCheck()
+		return nil
+	}
 	switch {
 	case s.isList():
 		if need := s.round.needRings(s.output); need != nil {
@@ -161,6 +172,10 @@ func (s *step) writeEnd() *need {
 		s.emitAs("", 0, s.outputLog, nil)
 	}
 	s.ending = ending
+	s.checks.wanted = s.losses.missing == allOutputs // named topics no longer wait for this source
+	if !s.checks.wanted {
+		s.losses.missing = noOutput
+	}
 	return nil
 }
 

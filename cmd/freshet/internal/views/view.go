@@ -215,7 +215,7 @@ func (v *view) settle(ctx context.Context, t *turn, now time.Time) {
 		v.retry(s)
 	} else {
 		v.counts.Empty += t.empty
-		v.reschedule(s, t.result.due, r.recordDue(now))
+		v.reschedule(s, t.result.due, earlier(r.recordDue(now), r.checks.due(now)))
 	}
 }
 

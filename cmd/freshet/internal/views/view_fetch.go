@@ -30,9 +30,10 @@ func (v *view) fetch(ctx context.Context, n *need) error {
 		return err
 	}
 	if n.sources != "" {
-		topics, err := v.list(ctx, topicindex.Query{Prefix: strings.TrimSuffix(n.sources, "*")})
+		prefix, isPrefix := strings.CutSuffix(n.sources, "*")
+		topics, err := v.list(ctx, topicindex.Query{Prefix: prefix})
 		if err == nil {
-			put(&in.listings, n.sources, slices.DeleteFunc(topics, func(topic string) bool { return !sse.Matches(n.sources, topic) }))
+			put(&in.listings, n.sources, slices.DeleteFunc(topics, func(topic string) bool { return !isPrefix && topic != prefix }))
 		}
 		return err
 	}

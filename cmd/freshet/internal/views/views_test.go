@@ -315,7 +315,8 @@ func TestList(t *testing.T) {
 		r.end("m/2", false)
 		r.end("m/3", true)
 		r.post("m/4", "no object")
-		r.want("today", `m/1={"s":"on"}`, `m/2={"s":"on"}`, `m/3={"s":"on"}`, "gap", `-m/1={"s":"over"}`, `-m/2={"s":"on"}`, "-m/3=", "gap")
+		r.want("today", `m/1={"s":"on"}`, `m/2={"s":"on"}`, `m/3={"s":"on"}`, "gap", `-m/1={"s":"over"}`, `-m/2={"s":"on"}`, "-m/3=", "gap", "gap")
+		r.wantState("today", 0, true) // the second gap says that m/4 may be missing
 		if c := r.views.Census()[0]; c.Errors[reasonTransform] != 1 || !strings.HasPrefix(c.LastError, "m/4: ") {
 			r.t.Errorf("census: %+v", c)
 		}
