@@ -39,7 +39,7 @@ event. The relay must have listen.admin_token.
 			var result trace.Trace
 			if err := admin.Get(ctx, t, "/trace?"+q.Encode(), &result); err != nil {
 				if strings.Contains(err.Error(), "answers 404") {
-					return fmt.Errorf("%w Traces need release 0.4.0 there", err)
+					return fmt.Errorf("%w It needs release 0.4.0 or later for a trace", err)
 				}
 				return err
 			}

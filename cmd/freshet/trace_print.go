@@ -25,7 +25,7 @@ func formatTrace(t trace.Trace) string {
 			text.view(s.View)
 		}
 		for _, f := range s.Feeds {
-			text.feed(f)
+			text.feed(f, len(t.Missing) == 0)
 		}
 		if s.View == nil && len(s.Feeds) == 0 && !s.IsMirror {
 			text.heading("publisher (no feed or view writes to this topic)", "")
@@ -146,16 +146,19 @@ func (t *traceText) view(v *trace.View) {
 	}
 }
 
-func (t *traceText) feed(f trace.Feed) {
+// feed prints one. complete says that all relays have responded.
+func (t *traceText) feed(f trace.Feed, complete bool) {
 	if f.Relay == "" {
 		t.heading("feed "+f.Name, "")
 	} else {
 		t.heading("feed "+f.Name, "at "+f.Relay)
 	}
-	switch f.Status {
-	case "":
+	switch {
+	case f.Status == "" && complete:
 		t.row("status", "not pulled")
-	case "up":
+	case f.Status == "":
+		t.row("status", "unknown")
+	case f.Status == "up":
 		t.row("status", "up, lag %v", f.Lag)
 	default:
 		t.row("status", "%s for %v", f.Status, f.DownFor)
@@ -166,8 +169,8 @@ func (t *traceText) feed(f trace.Feed) {
 	if f.Demand != "" {
 		t.row("demand", "%s", f.Demand)
 	}
-	if f.LastEvent != nil {
-		t.row("last event", "%v ago, of any key", *f.LastEvent)
+	if f.SilentFor != nil {
+		t.row("silent for", "%v", *f.SilentFor)
 	}
 	if f.LastItem != nil {
 		t.row("last item", "%v ago, for this key", *f.LastItem)

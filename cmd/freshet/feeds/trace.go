@@ -49,7 +49,7 @@ func (f *Feeds) Trace(q trace.Query, relay string) (feeds []trace.Feed) {
 		if slices.Contains(pulled, source) {
 			feed.Relay = relay
 			feed.Lag = trace.SecondsOf(source.Lag())
-			feed.LastEvent = new(trace.SecondsOf(source.EventAge()))
+			feed.SilentFor = new(trace.SecondsOf(source.EventAge()))
 			f.outages.describe(&feed, scopesOf(source)[0]) // they all have the same health
 		}
 		feeds = append(feeds, all.completed(feed, source, source.Topic, q))

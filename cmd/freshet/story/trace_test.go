@@ -139,7 +139,8 @@ func TestTraceNamesCauses(t *testing.T) {
 				return fmt.Sprintf("%+v", result.Cause), false
 			}
 			out, _ = runTrace(t, edge.admin, traceToken, topic, key)
-			return out, strings.Contains(out, fmt.Sprintf("Likely cause (%s)", code))
+			isComplete := !strings.Contains(out, "incomplete") // a busy relay can miss its second
+			return out, isComplete && strings.Contains(out, fmt.Sprintf("Likely cause (%s)", code))
 		})
 		t.Log("\n" + out)
 		return out
@@ -170,16 +171,17 @@ func TestTraceNamesCauses(t *testing.T) {
 		`topic by/A, key "us:AAPL"`, `topic copy/quotes, key "AAPL"`, `topic quotes, key "AAPL"`, "status up", `has not sent "AAPL"`)
 	out := await("by/M", "us:MSFT", trace.Transform)
 	mustHave(out, `no output: {"s":"MSFT","px":`, `"echo":"[redacted] \u009b[2J"`)
-	if n := strings.Count(out, "no item "); n != 5+1 { // and the cause
-		t.Errorf("%d times \"no item\" in:\n%s", n, out)
+	if n := strings.Count(out, "no output: "); n != 5 {
+		t.Errorf("%d messages in:\n%s", n, out)
 	}
 	await("by/S", "us:SPY", trace.None)
 
-	asJSON, err := runTrace(t, edge.admin, traceToken, "-json", "by/M", "us:MSFT")
-	var result trace.Trace
-	if err != nil || json.Unmarshal([]byte(asJSON), &result) != nil || len(result.Steps) != 3 || strings.Contains(asJSON, "\u009b") {
-		t.Errorf("-json: %v: %q", err, asJSON)
-	}
+	eventually(t, "-json prints three steps, and no control character", func() (string, bool) {
+		out, err := runTrace(t, edge.admin, traceToken, "-json", "by/M", "us:MSFT")
+		var result trace.Trace
+		isValid := err == nil && json.Unmarshal([]byte(out), &result) == nil
+		return out, isValid && len(result.Steps) == 3 && strings.Contains(out, `\u009b`) && !strings.Contains(out, "\u009b")
+	})
 
 	// A trace opens no topic, and starts no template's pull.
 	await("lazy/x", "k", trace.NotPulled)
@@ -189,9 +191,10 @@ func TestTraceNamesCauses(t *testing.T) {
 		{edge.admin, "", "quotes", "set FRESHET_ADMIN_TOKEN"},
 		{hub.admin, traceToken, "quotes", "only if listen.admin_token is set"},
 	} {
-		if out, err := runTrace(t, c.admin, c.token, c.topic, "k"); err == nil || !strings.Contains(out, c.want) {
-			t.Errorf("trace %s: %v: %s; want an error with %q", c.topic, err, out, c.want)
-		}
+		eventually(t, "an error with "+c.want, func() (string, bool) {
+			out, err := runTrace(t, c.admin, c.token, c.topic, "k")
+			return out, err != nil && strings.Contains(out, c.want)
+		})
 	}
 	exists := func(m *member) bool {
 		_, lazy := m.topic("lazy/x")

@@ -49,6 +49,9 @@ func causef(code Code, format string, args ...any) Cause {
 
 // and returns the cause with a further sentence.
 func (c Cause) and(format string, args ...any) Cause {
+	if !strings.HasSuffix(c.Text, ".") { // it ends with an error's text
+		c.Text += "."
+	}
 	c.Text += " " + fmt.Sprintf(format, args...)
 	return c
 }
@@ -83,7 +86,11 @@ func causeFrom(steps []Step, complete bool) Cause {
 	case len(s.Feeds) > 0:
 		return feedsCause(s, complete)
 	}
-	return publisherCause(s)
+	c := publisherCause(s)
+	if s.isFed && c.Code == Publisher {
+		return c.and("A feed has written to the topic, but no relay that responded has one for it now.")
+	}
+	return c
 }
 
 func mirrorCause(s *Step) Cause {
@@ -110,7 +117,7 @@ func publisherCause(s *Step) Cause {
 		return c
 	}
 	if *s.LastEvent < freshFor && !s.isSilent() {
-		return causef(Publisher, "The publisher has %s, although %s had another event %v ago.", s.notSent(), s.Topic, *s.LastEvent)
+		return causef(Publisher, "%s The topic had another event %v ago.", s.notSentBy("publisher"), *s.LastEvent)
 	}
 	c := causef(Publisher, "The publisher is silent: %s has had no event for %v.", s.Topic, *s.LastEvent)
 	if s.Value == nil && s.Key != "" {
@@ -130,11 +137,15 @@ func (s *Step) subject() string {
 	return fmt.Sprintf("%q", s.Key)
 }
 
-func (s *Step) notSent() string {
-	if s.Value == nil {
-		return fmt.Sprintf("not sent %s, as far as the topic retains", s.subject())
+// notSentBy returns the sentence that blames a sender.
+func (s *Step) notSentBy(sender string) string {
+	switch {
+	case s.Value != nil:
+		return fmt.Sprintf("The %s has not sent %s for %v.", sender, s.subject(), s.Value.Age)
+	case s.Key == "":
+		return fmt.Sprintf("The %s has sent no event that %s still retains.", sender, s.Topic)
 	}
-	return fmt.Sprintf("not sent %s for %v", s.subject(), s.Value.Age)
+	return fmt.Sprintf("%s has no key %q: the %s has not sent it, or spells it differently.", s.Topic, s.Key, sender)
 }
 
 // isFresh reports whether the step has a value that needs no explanation.

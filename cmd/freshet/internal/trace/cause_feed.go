@@ -148,8 +148,8 @@ func missCause(s *Step, f *Feed, m *Message) Cause {
 		return causef(Unknown, "One message of the feed %s, %v ago, mentions the key and gave no item for it. If it only confirms a subscription, "+
 			"the provider has sent no update. If it is one, the transform or mapping drops it.", f.Name, m.Age)
 	}
-	return causef(Transform, "The transform or mapping of the feed %s made no item for the key of a message that mentioned it %v ago. "+
-		"If that message is no update of the key, the provider has sent none.", f.Name, m.Age)
+	return causef(Transform, "A message mentioned the key %v ago, but the transform or mapping of the feed %s made no item for it. "+
+		"If that message is not an update of the key, the provider has sent none.", m.Age, f.Name)
 }
 
 // uncommittedCause explains an item that is newer than the value.
@@ -165,14 +165,18 @@ func providerCause(s *Step, f *Feed) Cause {
 	if m := f.Latest; m != nil && m.Reason == ReasonTransform {
 		return causef(Transform, "The transform of the feed %s failed on its newest message, %v ago, which may or may not be about the key: %s", f.Name, m.Age, m.Error)
 	}
-	c := causef(Provider, "The provider has %s.", s.notSent())
+	if f.Kept != nil && *f.Kept < freshFor {
+		return causef(Unknown, "The feed %s is up, but its dropped messages are known only for the last %v, and none of them mentions the key. "+
+			"Either the provider has not sent it, or the feed has dropped it before.", f.Name, *f.Kept)
+	}
+	c := Cause{Provider, s.notSentBy("provider")}
 	switch {
-	case f.LastEvent == nil || *f.LastEvent < freshFor && s.LastEvent == nil:
+	case f.SilentFor == nil:
 		c = c.and("The feed %s is up.", f.Name)
-	case *f.LastEvent < freshFor:
-		c = c.and("The feed %s is up, and had another event %v ago.", f.Name, *f.LastEvent)
+	case *f.SilentFor < freshFor:
+		c = c.and("The feed %s is up, and brings other events.", f.Name)
 	default:
-		c = c.and("The feed %s is connected, but has had no event at all for %v.", f.Name, *f.LastEvent)
+		c = c.and("The feed %s is connected, but has had no event at all for %v.", f.Name, *f.SilentFor)
 	}
 	if f.Latest != nil {
 		c = c.and("Its newest message gave no item: a heartbeat, or a format that the feed does not match.")

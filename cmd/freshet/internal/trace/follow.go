@@ -76,10 +76,11 @@ func stepOf(q Query, byRelay map[string]Findings) Step {
 			step.Behind = append(step.Behind, relay)
 		}
 	}
+	step.isFed = best.IsFed
 	switch {
 	case step.View != nil: // feeds skip a view's topics
 		step.Feeds = nil
-	case step.LastEvent != nil && !best.IsFed: // a publisher writes below a feed's prefix
+	case step.LastEvent != nil && !step.isFed: // a publisher writes below a feed's prefix
 		step.Feeds = slices.DeleteFunc(step.Feeds, func(f Feed) bool {
 			return f.IsShared && !(f.IsTemplate && f.Relay != "")
 		})

@@ -43,7 +43,7 @@ func TestCauses(t *testing.T) {
 	follower := Findings{Copy: &Copy{Relay: "b", Value: valueAged(90)}, Head: 3, Seq: 3}
 	unfed := owned(60)
 	unfed.IsFed = false
-	short := Recording{Kept: new(Seconds(3)), KeptAll: new(Seconds(3))}
+	kept := func(s Seconds) Feed { return Feed{Recording: Recording{Kept: &s, KeptAll: &s}} }
 	for name, c := range map[string]struct {
 		at, source, atOther Findings
 		missing             []string
@@ -55,7 +55,9 @@ func TestCauses(t *testing.T) {
 		"miss before the value":     {at: owned(60).fedBy(Feed{Recording: missed(ReasonNoOutput, 70)}), code: Provider},
 		"miss after the value":      {at: owned(60).fedBy(Feed{Recording: missed(ReasonNoOutput, 50)}), code: Transform},
 		"one notice after a gap":    {at: owned(60, MarkGap).fedBy(Feed{Recording: missed(ReasonNoOutput, 50)}), code: Unknown},
-		"short memory is admitted":  {at: owned(60).fedBy(Feed{Recording: short}), code: Provider, text: "only for the last 3s"},
+		"short memory is admitted":  {at: owned(60).fedBy(kept(30)), code: Provider, text: "only for the last 30s"},
+		"hardly any memory":         {at: owned(60).fedBy(kept(1)), code: Unknown},
+		"feed was removed":          {at: owned(60), code: Publisher, text: "A feed has written"},
 		"gap":                       {at: owned(60, MarkGap).fedBy(Feed{}), code: Gap},
 		"withheld, then published":  {at: owned(1, MarkGap).fedBy(Feed{Recording: missed(ReasonWithheld, 9)}), code: Withheld},
 		"down":                      {at: owned(60).fedBy(Feed{Status: "down", DownFor: 20, Error: "401", Recording: missed(ReasonNoOutput, 30)}), code: FeedDown, text: "401"},

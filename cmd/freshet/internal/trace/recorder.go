@@ -19,7 +19,7 @@ const (
 	maxErrorBytes   = 4 << 10 // far more than is shown, so that no secret is cut before it is redacted
 
 	// The sizes of an entry and an item, which count towards pageBytes.
-	entryBytes = 72
+	entryBytes = 40
 	itemBytes  = 12
 
 	maxFailures = 1000
@@ -37,7 +37,7 @@ type Recorder struct {
 // A tape has the newest messages. When its newer page is full, the older one is overwritten.
 type tape struct {
 	older, newer page
-	since        time.Time // it has all messages from then on
+	since        instant // it has all messages from then on
 }
 
 type page struct {
@@ -46,15 +46,27 @@ type page struct {
 	text    []byte
 }
 
-// An entry is a message. Its offsets are into its page.
+// An entry is a message. It has offsets into its page instead of pointers, which the collector would scan.
 type entry struct {
-	at                   time.Time
-	reason               string // of its first drop that is no withheld patch; "" = there is none
-	topic                uint32 // the hash of the pull's only topic, or of ""
-	start, errorAt, end  int32  // in text: the message, and then that drop's error
-	firstItem, itemsEnd  int32
-	isCut, hasOtherItems bool // the text is incomplete; so are the items
+	at    instant
+	topic uint32 // the hash of the pull's only topic, or of ""
+
+	// In text: the message, and then the reason and the error of its first drop that is no withheld patch.
+	start, reasonAt, errorAt, end int32
+	firstItem, itemsEnd           int32
+
+	isCut         bool // the text is incomplete
+	hasOtherItems bool // so are the items
 }
+
+// An instant is the time since the process began. It costs half as much as time.Now.
+type instant time.Duration
+
+var began = time.Now()
+
+func now() instant { return instant(time.Since(began)) }
+
+func (i instant) age() Seconds { return SecondsOf(time.Duration(now() - i)) }
 
 // An item is an output that has reached the merge, by the hashes of its names.
 type item struct {
@@ -85,23 +97,25 @@ func NewRecorder() *Recorder {
 func (r *Recorder) Forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lossy = tape{since: time.Now()}
+	r.lossy = tape{since: now()}
 	r.whole = r.lossy
 }
 
 // Record takes a message with its outputs, after they have taken effect. topic is the only one of the
 // pull, or "". The Text of an output that was dropped is its reason.
 func (r *Recorder) Record(topic string, m *sse.Event, outputs []origin.Output) {
-	e := entry{at: time.Now(), topic: hash(topic)}
-	items, hasDrop, why := 0, false, ""
+	e := entry{at: now(), topic: hash(topic)}
+	var items int
+	var hasDrop bool
+	var reason, why string
 	for i := range outputs {
 		o := &outputs[i]
 		if isItem(o) {
 			items++
 		}
 		hasDrop = hasDrop || o.Err != nil
-		if o.Err != nil && o.Text != ReasonWithheld && e.reason == "" {
-			e.reason, why = o.Text, o.Err.Error()
+		if o.Err != nil && o.Text != ReasonWithheld && reason == "" {
+			reason, why = o.Text, o.Err.Error()
 		}
 	}
 	why = why[:min(len(why), maxErrorBytes)]
@@ -114,12 +128,14 @@ func (r *Recorder) Record(topic string, m *sse.Event, outputs []origin.Output) {
 	if items == 0 || hasDrop {
 		t = &r.lossy
 	}
-	p := t.pageFor(entryBytes + min(items, maxItems)*itemBytes + len(data) + len(why))
+	p := t.pageFor(entryBytes + min(items, maxItems)*itemBytes + len(data) + len(reason) + len(why))
 	e.start, e.firstItem = int32(len(p.text)), int32(len(p.items))
 	p.addField("topic: ", m.Topic)
 	p.addField("event: ", m.Type)
 	p.addField("key: ", m.Key)
 	p.text = append(p.text, data...)
+	e.reasonAt = int32(len(p.text))
+	p.text = append(p.text, reason...)
 	e.errorAt = int32(len(p.text))
 	p.text = append(p.text, why...)
 	p.addItems(topic, outputs)

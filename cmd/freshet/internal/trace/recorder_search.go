@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"path"
 	"slices"
-	"time"
 )
 
 const (
@@ -22,8 +21,8 @@ type Redactor struct {
 // A recorded is a copy of an entry, with its parts.
 type recorded struct {
 	entry
-	text, err string
-	items     []item
+	text, reason, err string
+	items             []item
 }
 
 // A search is a Query, prepared for a Recorder.
@@ -40,7 +39,7 @@ type search struct {
 // Search returns what the messages say about a key.
 func (r *Recorder) Search(q Query, redact Redactor) Recording {
 	messages, lossySince, wholeSince := r.snapshot()
-	found := Recording{Kept: new(Since(lossySince)), KeptAll: new(min(Since(lossySince), Since(wholeSince)))}
+	found := Recording{Kept: new(lossySince.age()), KeptAll: new(min(lossySince.age(), wholeSince.age()))}
 	s := search{topic: hash(q.Topic), key: hash(q.Key), anyKey: q.Key == "", word: cmp.Or(q.Key, q.Word), redact: redact}
 	messages = slices.DeleteFunc(messages, func(m recorded) bool { return m.topic != s.topic && m.topic != hash("") })
 	if slices.ContainsFunc(messages, s.hasKeyElsewhere) {
@@ -51,7 +50,7 @@ func (r *Recorder) Search(q Query, redact Redactor) Recording {
 		reason, isPassed := s.judge(m)
 		switch {
 		case isPassed && found.LastItem == nil:
-			found.LastItem = new(Since(m.at))
+			found.LastItem = new(m.at.age())
 		case reason != "" && len(found.Misses) < maxMisses:
 			miss := s.excerpt(m, reason)
 			miss.IsSuperseded = found.LastItem != nil
@@ -64,7 +63,7 @@ func (r *Recorder) Search(q Query, redact Redactor) Recording {
 }
 
 // snapshot returns all messages, the newest first. The feed waits only while the pages are copied.
-func (r *Recorder) snapshot() (messages []recorded, lossySince, wholeSince time.Time) {
+func (r *Recorder) snapshot() (messages []recorded, lossySince, wholeSince instant) {
 	r.mu.Lock()
 	pages := []page{r.lossy.older, r.lossy.newer, r.whole.older, r.whole.newer}
 	for i, p := range pages {
@@ -75,11 +74,17 @@ func (r *Recorder) snapshot() (messages []recorded, lossySince, wholeSince time.
 	for _, p := range pages {
 		text := string(p.text)
 		for _, e := range p.entries {
-			messages = append(messages, recorded{e, text[e.start:e.errorAt], text[e.errorAt:e.end], p.items[e.firstItem:e.itemsEnd]})
+			messages = append(messages, recorded{
+				entry:  e,
+				text:   text[e.start:e.reasonAt],
+				reason: text[e.reasonAt:e.errorAt],
+				err:    text[e.errorAt:e.end],
+				items:  p.items[e.firstItem:e.itemsEnd],
+			})
 		}
 	}
 	slices.Reverse(messages)
-	slices.SortStableFunc(messages, func(a, b recorded) int { return b.at.Compare(a.at) })
+	slices.SortStableFunc(messages, func(a, b recorded) int { return cmp.Compare(b.at, a.at) })
 	return messages, lossySince, wholeSince
 }
 
@@ -135,7 +140,7 @@ func (s *search) excerpt(m *recorded, reason string) Message {
 	if m.isCut {
 		text = text[:max(0, len(text)-cutMargin)]
 	}
-	excerpt := Message{Text: Excerpt(text, cmp.Or(s.word, s.name)), Age: Since(m.at), Reason: reason}
+	excerpt := Message{Text: Excerpt(text, cmp.Or(s.word, s.name)), Age: m.at.age(), Reason: reason}
 	if m.err != "" && reason != ReasonWithheld {
 		excerpt.Error = s.redact.Error(redactCredentials(m.err))
 	}

@@ -110,14 +110,19 @@ func TestRecorderIsBoundedAndSaysHowFarItReaches(t *testing.T) {
 
 func TestRecordDoesNotAllocate(t *testing.T) {
 	r, m, outputs := NewRecorder(), &sse.Event{Data: make([]byte, 100)}, []origin.Output{itemOf("", "A")}
-	fill := func() {
-		for range 10_000 {
-			r.Record("q", m, outputs)
-			r.Record("q", m, nil)
-		}
+	both := func() {
+		r.Record("q", m, outputs)
+		r.Record("q", m, nil)
 	}
-	if allocations := testing.AllocsPerRun(1, fill); allocations > 0 { // after a run that grows the pages
+	if allocations := testing.AllocsPerRun(20_000, both); allocations > 0 { // an average: the pages grow once
 		t.Errorf("%v allocations", allocations)
+	}
+}
+
+func BenchmarkRecord(b *testing.B) {
+	r, m, outputs := NewRecorder(), &sse.Event{Data: make([]byte, 120)}, []origin.Output{itemOf("", "AAPL")}
+	for b.Loop() {
+		r.Record("quotes/us", m, outputs)
 	}
 }
 

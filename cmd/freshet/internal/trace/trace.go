@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"freshet/origin/sse"
@@ -44,7 +45,7 @@ func ParseQuery(raw string) (Query, error) {
 // Check returns an error that names the invalid field.
 func (q Query) Check() error {
 	if _, err := sse.ParsePublishedTopic(q.Topic); err != nil {
-		return err
+		return errors.New(strings.TrimPrefix(err.Error(), "sse: "))
 	}
 	if len(q.Key) > maxKeyBytes {
 		return fmt.Errorf("key has %d bytes; the limit is %d", len(q.Key), maxKeyBytes)
@@ -79,6 +80,8 @@ type Step struct {
 	Behind []string `json:"behind,omitempty"` // relays whose copy has lacked the value for seconds
 	View   *View    `json:"view,omitempty"`
 	Feeds  []Feed   `json:"feeds,omitempty"`
+
+	isFed bool // see Findings.IsFed
 }
 
 // A Copy is what one relay has of a key and its topic.
@@ -147,7 +150,7 @@ type Feed struct {
 	DownFor   Seconds  `json:"down_seconds,omitempty"`
 	Error     string   `json:"error,omitempty"` // why it is not up
 	Lag       Seconds  `json:"lag_seconds"`
-	LastEvent *Seconds `json:"last_event_seconds,omitempty"` // of any of its topics
+	SilentFor *Seconds `json:"silent_seconds,omitempty"` // since its last event in any topic, or since it is pulled
 	Demand    Demand   `json:"demand,omitempty"`
 	Recording
 }

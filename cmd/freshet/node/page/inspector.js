@@ -40,6 +40,7 @@ function open() {
 /** @param {string} topic */
 function follow(topic) {
   const keys = input("keys").value.trim();
+  $("traceKey").toggleAttribute("disabled", /[,*]/.test(keys)); // a list or a prefix
   /** @param {string} from @returns {Promise<Page>} */
   const read = async from => {
     const page = await get("events", { topic, from, format: "json", limit: String(stateRows), ...(keys ? { keys } : {}) });

@@ -9,11 +9,11 @@ import { $, duration, element, pill } from "./view.js";
  * @typedef {{name: string, relay?: string, lag_seconds: number, delay_seconds?: number, every_seconds?: number,
  *   source?: string, assumed?: boolean, last_error?: string, miss?: Message}} View
  * @typedef {{name: string, relay?: string, status?: string, down_seconds?: number, error?: string, lag_seconds: number,
- *   demand?: string, last_event_seconds?: number, last_item_seconds?: number, kept_seconds?: number,
+ *   demand?: string, silent_seconds?: number, last_item_seconds?: number, kept_seconds?: number,
  *   misses?: Message[], latest?: Message}} Feed
  * @typedef {{topic: string, key: string, relay?: string, owner?: boolean, mirror?: boolean, value?: Value, marks?: string[],
  *   last_event_seconds?: number, behind?: string[], view?: View, feeds?: Feed[]}} Step
- * @typedef {{steps: Step[], cause: {code: string, text: string}}} Trace
+ * @typedef {{steps: Step[], cause: {code: string, text: string}, missing?: string[]}} Trace
  * @typedef {import("./view.js").Cell} Cell
  * @typedef {[label: string, content: Cell | undefined]} Row a row without content is left out
  */
@@ -31,10 +31,10 @@ export async function openTrace(topic, key) {
   $("steps").replaceChildren();
   dialog.showModal();
   try {
-    const { steps, cause } = /** @type {Trace} */ (await get("trace", { topic, key }));
+    const { steps, cause, missing } = /** @type {Trace} */ (await get("trace", { topic, key }));
     if (request !== requests) return;
     showCause(cause.code === "none" ? "good" : "warning", `Likely cause: ${words(cause.code)}`, cause.text);
-    $("steps").replaceChildren(...steps.flatMap(itemsOf));
+    $("steps").replaceChildren(...steps.flatMap(step => itemsOf(step, !missing)));
   } catch (error) {
     if (request === requests && dialog.isConnected) showCause("bad", "Cannot trace", error instanceof Error ? error.message : String(error));
   }
@@ -46,9 +46,9 @@ function showCause(kind, title, text) {
   $("cause").replaceChildren(element("b", title), text);
 }
 
-/** A topic, and what writes to it. @param {Step} step */
-function itemsOf(step) {
-  const writers = step.view ? [viewItem(step.view)] : (step.feeds ?? []).map(feedItem);
+/** A topic, and what writes to it. @param {Step} step @param {boolean} complete all relays have responded */
+function itemsOf(step, complete) {
+  const writers = step.view ? [viewItem(step.view)] : (step.feeds ?? []).map(feed => feedItem(feed, complete));
   if (writers.length === 0 && !step.mirror) writers.push(item("Publisher", "no feed or view writes to this topic", []));
   return [topicItem(step), ...writers];
 }
@@ -93,15 +93,15 @@ function viewItem(view) {
   ]);
 }
 
-/** @param {Feed} feed */
-function feedItem(feed) {
+/** @param {Feed} feed @param {boolean} complete */
+function feedItem(feed, complete) {
   const { misses = [], kept_seconds: kept } = feed;
   const hasNone = misses.length === 0 && kept !== undefined;
   return item(`Feed ${feed.name}`, feed.relay ? `at ${feed.relay}` : "", [
-    ["Status", statusOf(feed)],
+    ["Status", feed.status || complete ? statusOf(feed) : "unknown"],
     ["Error", feed.error],
     ["Demand", feed.demand],
-    ["Last event", ago(feed.last_event_seconds, "of any key")],
+    ["Silent for", feed.silent_seconds === undefined ? undefined : duration(feed.silent_seconds)],
     ["Last item", ago(feed.last_item_seconds, "for this key")],
     ...misses.map(miss => /** @type {Row} */ (["No item", message(miss)])),
     ["No item", hasNone ? `no such message mentions the key in the last ${duration(kept)}` : undefined],
