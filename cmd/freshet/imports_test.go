@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// mayImport is the picture of the parts (see the README): who may import whom, beside the
+// mayImport is the picture of the parts (see docs/architecture.md): who may import whom, beside the
 // standard library. The longest prefix of a package's path decides. A folder's own packages
 // may import each other; cmd may import everything.
 var mayImport = map[string][]string{
