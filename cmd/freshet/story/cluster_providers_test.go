@@ -196,8 +196,9 @@ func TestClusterSourceStatus(t *testing.T) {
 		fmt.Fprint(w, `{"s":1}`)
 	}))
 	t.Cleanup(server.Close)
-	both := withFeeds(t, fmt.Sprintf(`url: %q, poll: 200ms, topic: "p/{s}"`, server.URL),
-		fmt.Sprintf(`url: %q, poll: 200ms, topic: lacked, name: %s`, server.URL, ownedByR1("lacked")))
+	// A poll holds its topic for a moment, which owner and standby tell each other. So polls are rarer than heartbeats.
+	both := withFeeds(t, fmt.Sprintf(`url: %q, poll: 500ms, topic: "p/{s}"`, server.URL),
+		fmt.Sprintf(`url: %q, poll: 500ms, topic: lacked, name: %s`, server.URL, ownedByR1("lacked")))
 	s := newClusterStage(t, 4, both, func(c *config.Config) {
 		switch c.Cluster.Name {
 		case "r1":

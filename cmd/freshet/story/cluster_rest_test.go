@@ -71,7 +71,7 @@ func checkRest(t testing.TB) {
 	for before := c.readWork(t); ; {
 		time.Sleep(restWindow)
 		after := c.readWork(t)
-		err := rest.Check(before.Counts, after.Counts, restWindow)
+		err := rest.Check(before.Counts, after.Counts, time.Since(before.began))
 		switch {
 		case after.delayed > 0:
 			t.Errorf("%v takeovers met the limit of their topic", after.delayed)
@@ -93,14 +93,16 @@ func checkRest(t testing.TB) {
 // work is what the running relays have done, and what they were asked to do.
 type work struct {
 	rest.Counts
-	delayed    float64 // takeovers
-	inputs     float64 // requests of clients, and traffic with providers
+	began      time.Time // the reading, which takes long on a busy machine
+	delayed    float64   // takeovers
+	inputs     float64   // requests of clients, and traffic with providers
 	publishing bool
 }
 
 func (c *restingCluster) readWork(t testing.TB) (w work) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	w.began = time.Now()
 	for _, read := range c.relays {
 		series, err := read()
 		if err != nil {
