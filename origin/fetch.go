@@ -90,7 +90,7 @@ func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
 	if recording, ok := p.reader.(replayer); ok {
 		body, err = recording.Fetched(ctx)
 	} else {
-		body, err = p.fetchInTime(ctx, target, own)
+		p.followPlanDuring(ctx, func() { body, err = p.fetchInTime(ctx, target, own) })
 	}
 	f.room -= len(body)
 	if err == nil && f.room < 0 {

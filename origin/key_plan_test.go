@@ -319,3 +319,20 @@ func TestKeysAreReleasedDuringAndAfterAPoll(t *testing.T) {
 		s.expect(0, "", "C", false)
 	})
 }
+
+func TestSubscriptionsDoNotWaitForAFetch(t *testing.T) {
+	withKeyStage(t, 0, func(s *keyStage) {
+		s.plan("A", "SLOW")
+		s.expect(settleTime, "+A +SLOW", "", true)
+		s.quote("A")
+		s.fail(errHangs)
+		s.quote("SLOW")
+		s.expect(time.Second, "fetch", "A", true)
+		s.plan("B", "SLOW")
+		s.expect(0, "-A +B", "", true)
+		s.plan("B")
+		s.expect(0, "-SLOW", "", true)
+		s.quote("B") // it is read after the fetch, whose item is late
+		s.expect(0, "", "B", true)
+	})
+}
