@@ -234,8 +234,7 @@ func (s *step) next() bool {
 				return false
 			}
 			if s.awaitsRecord(&e) {
-				s.halt()
-				s.due, s.recordedAt = s.now.Add(recordBusyEvery), time.Time{}
+				s.haltForRecord()
 				return false
 			}
 			c.input = s.inputOf(&e, s.Every > 0)

@@ -283,3 +283,20 @@ func TestPatchOfAKeyThatWasLostUnseenIsMarkedAfterARestart(t *testing.T) {
 		r.want("m/lost", `k={"b":1}`, "gap")
 	})
 }
+
+// A crash loses the records that are not committed yet. A successor that repeated the withheld patch would
+// take it for the first of a new key.
+func TestListRemovesAnEndedSourceAfterItsWithheldPatchIsRecorded(t *testing.T) {
+	play(t, `[{match: a/*, topic: list, transform: '{key: $topic, data: ., merge: true}'}]`, func(r *rig) {
+		r.post("a/x", `{"a":1}`, "gap")
+		r.post("a/x", `{"b":1}`)
+		r.end("a/x", false)
+		r.want("list", `a/x={"a":1}`, "gap", `-a/x={"a":1}`)
+		cursors, err := r.node.Inspect(r.t.Context(), agree.CursorLog+"a/x")
+		r.must(err)
+		newest, _ := cursors.Ring.Newest("a/* -> list")
+		if rec, _ := parseRecord(newest.Body); rec.at.Seq != 3 {
+			r.t.Errorf("the record is at %v, before the withheld patch", rec.at)
+		}
+	})
+}

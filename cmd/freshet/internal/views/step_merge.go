@@ -2,6 +2,7 @@ package views
 
 import (
 	"errors"
+	"time"
 
 	"freshet/origin"
 	"freshet/origin/mergepatch"
@@ -162,8 +163,17 @@ func (s *step) isStale(topic string, newest *ringbuf.Event) bool {
 // leaves no number in the output. If a successor repeated it after the outputs of a later epoch, which has
 // numbers of its own, it would change a newer value.
 func (s *step) awaitsRecord(e *ringbuf.Event) bool {
-	unrecorded := s.lastWithheld > 0 && s.lastWithheld >= s.recorded.next
-	return unrecorded && e.At.Epoch != s.log.Ring.Before(s.cursor).Epoch
+	return s.hasWithheldUnrecorded() && e.At.Epoch != s.log.Ring.Before(s.cursor).Epoch
+}
+
+func (s *step) hasWithheldUnrecorded() bool {
+	return s.lastWithheld > 0 && s.lastWithheld >= s.recorded.next
+}
+
+// haltForRecord ends the step, and has the cursor recorded before the next.
+func (s *step) haltForRecord() {
+	s.halt()
+	s.due, s.recordedAt = s.now.Add(recordBusyEvery), time.Time{}
 }
 
 // hasGapAfter reports whether a gap may follow an event.

@@ -161,6 +161,9 @@ func (s *step) writeEnd() *need {
 		return nil
 	}
 	switch {
+	case s.isList() && s.hasWithheldUnrecorded(): // repeated after the removal, the patch would revive the key
+		s.haltForRecord()
+		return nil
 	case s.isList():
 		if need := s.round.needRings(s.output); need != nil {
 			return need
