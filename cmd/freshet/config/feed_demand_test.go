@@ -44,3 +44,10 @@ func TestDemandMistakes(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadableNumberIsOneMistake(t *testing.T) {
+	_, err := loadFile(t, `feeds: [{url: "https://p.example/{keys}", poll: 5s, topic: q, event_key: "{s}", demand: {allow: A, max_keys: -1}}]`)
+	if err == nil || !strings.HasSuffix(err.Error(), `max_keys: "-1" is not a whole number`) {
+		t.Errorf("got %v", err)
+	}
+}
