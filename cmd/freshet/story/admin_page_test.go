@@ -16,7 +16,7 @@ func TestAdminPageWithToken(t *testing.T) {
 	t.Parallel()
 	const token = "the-admin-token-of-this-test"
 	relay := startRelay(t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "listen.admin_token="+token, "-set", "limits.memory=64MiB",
-		"-set", "views=[{match: chat/0, topic: failing, transform: 'error(\"<b>\")'}]")
+		"-set", "views=[{match: chat/0, topic: failing, transform: 'if . == \"before\" or . == \"after\" then {data: .} else error(\"<b>\") end'}]")
 	publish := func(path, data string) {
 		response, err := http.Post(relay.URL("plain")+"/events/"+path, "", strings.NewReader(data))
 		if err != nil || response.StatusCode != http.StatusCreated {
@@ -57,5 +57,13 @@ func TestAdminPageWithToken(t *testing.T) {
 	step("trace", `state.querySelector("button").click()`,
 		`tracer.open && cause.textContent.includes("Likely cause") && steps.querySelector("code").textContent == "<b>new</b>" && steps.children.length == 2`)
 	step("close the trace", `dismissTrace.click()`, `!tracer.open && inspector.open`)
+	step("odd key", `keys.value = "a\u202eb"; traceKey.click()`,
+		`traced.textContent.includes("a\\u202eb") && steps.children.length > 0 && !tracer.textContent.includes("\u202e")`)
+	step("close it", `dismissTrace.click()`, `!tracer.open`)
+	step("failing view", `location.hash = "topic=failing"`, `inspected.textContent == "failing"`)
+	publish("chat/0", "before")
+	publish("chat/0", "bad")
+	publish("chat/0", "after")
+	step("tail across a gap", "", `tail.rows.length == 3 && tail.rows[1].textContent.endsWith("after")`)
 	step("sign out", `dismiss.click(); signOut.click()`, `!login.hidden && sessionStorage.length == 0`)
 }

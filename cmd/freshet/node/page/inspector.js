@@ -7,10 +7,10 @@ import { $, duration, element, input, number, pill, table } from "./view.js";
 
 /**
  * @typedef {{id?: string, event?: string, key?: string, remove?: boolean, data?: string, time?: string}} TopicEvent
- * @typedef {{events: TopicEvent[], more?: boolean, partial?: unknown, ended?: unknown, source?: unknown}} Page
+ * @typedef {{events: TopicEvent[], id?: string, more?: boolean, partial?: unknown, ended?: unknown, source?: unknown}} Page
  */
 
-const interval = 500, stateRows = 200, tailRows = 50, maxCharacters = 2000;
+const interval = 500, stateRows = 200, tailRows = 50, tailPages = 10, maxCharacters = 2000;
 const dialog = /** @type {HTMLDialogElement} */ ($("inspector"));
 let stop = () => {};
 
@@ -41,13 +41,22 @@ function open() {
 function follow(topic) {
   const keys = input("keys").value.trim();
   $("traceKey").toggleAttribute("disabled", /[,*]/.test(keys)); // a list or a prefix
-  /** @param {string} from @returns {Promise<Page>} */
-  const read = async from => {
-    const page = await get("events", { topic, from, format: "json", limit: String(stateRows), ...(keys ? { keys } : {}) });
+  /** @param {Record<string, string>} start @returns {Promise<Page>} */
+  const read = async start => {
+    const page = await get("events", { topic, ...start, format: "json", limit: String(stateRows), ...(keys ? { keys } : {}) });
     return /** @type {Page | null} */ (page) ?? { events: [], ended: true };
   };
+  // A page ends before each gap, so the newest events may be on a later one.
+  const readTail = async () => {
+    let tail = await read({ from: `-${tailRows}` });
+    for (let pages = 1; tail.more && tail.id && pages < tailPages; pages++) {
+      const next = await read({ last_event_id: tail.id });
+      tail = { ...next, events: [...tail.events, ...next.events].slice(-tailRows) };
+    }
+    return tail;
+  };
   stop();
-  stop = poll(interval, () => Promise.all([read("state"), read(`-${tailRows}`)]), pages => show(topic, pages), message => {
+  stop = poll(interval, () => Promise.all([read({ from: "state" }), readTail()]), pages => show(topic, pages), message => {
     $("inspectorNotice").textContent = `Cannot read this topic: ${message}`;
     $("contents").hidden = true;
   });
@@ -70,9 +79,9 @@ function show(topic, [state, tail]) {
     tail.events.toReversed().map(e => [e.id ?? "", e.event ?? "message", e.key ?? "–", data(e)]), "No events.");
   $("contents").hidden = false;
   $("inspectorNotice").textContent = [
-    state.partial && "The state is partial: it has lost keys.",
+    state.partial && "The state is partial: it has lost keys, or has values that precede a gap.",
     state.more && `Showing ${number(values.length)} values; filter by key to see others.`,
-    tail.more && "The newest events do not fit into one response; use freshet tail.",
+    tail.more && "The live tail lacks the newest events; use freshet tail.",
     tail.source && "The topic's source is down.",
     tail.ended && "The topic has ended.",
   ].filter(Boolean).join(" ");

@@ -1,7 +1,7 @@
 // The trace of a key, from GET /trace. It is loaded on request only, since every relay works for it.
 
 import { get } from "./api.js";
-import { $, duration, element, pill } from "./view.js";
+import { $, duration, element, pill, visible } from "./view.js";
 
 /**
  * @typedef {{data: string, truncated?: boolean, removed?: boolean, age_seconds: number}} Value
@@ -24,7 +24,7 @@ let requests = 0;
 /** @param {string} topic @param {string} key "" traces the newest event */
 export async function openTrace(topic, key) {
   const request = ++requests;
-  $("traced").textContent = key ? `Trace of ${key} in ${topic}` : `Trace of ${topic}`;
+  $("traced").textContent = key ? `Trace of ${visible(key)} in ${topic}` : `Trace of ${topic}`;
   $("retrace").onclick = () => openTrace(topic, key);
   $("dismissTrace").onclick = () => dialog.close();
   showCause("", "Tracing…", "");
@@ -43,7 +43,7 @@ export async function openTrace(topic, key) {
 /** @param {string} kind @param {string} title @param {string} text */
 function showCause(kind, title, text) {
   $("cause").className = kind;
-  $("cause").replaceChildren(element("b", title), text);
+  $("cause").replaceChildren(element("b", title), visible(text));
 }
 
 /** A topic, and what writes to it. @param {Step} step @param {boolean} complete all relays have responded */

@@ -11,9 +11,16 @@ export const input = id => /** @type {HTMLInputElement} */ ($(id));
 /** @param {string} tag @param {...Cell} children */
 export function element(tag, ...children) {
   const node = document.createElement(tag);
-  node.append(...children);
+  node.append(...children.map(child => typeof child === "string" ? visible(child) : child));
   return node;
 }
+
+/**
+ * Escapes control characters, and those that would reverse the text around them.
+ * @param {string} text
+ */
+export const visible = text => text.replace(/(?![\t\n])[\p{Cc}\p{Bidi_Control}]/gu,
+  character => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
 /** @param {string} text @param {"good" | "warning" | "bad" | ""} kind */
 export const pill = (text, kind) => Object.assign(element("span", text), { className: `pill ${kind}` });
