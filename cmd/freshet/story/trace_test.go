@@ -263,13 +263,15 @@ func TestTraceOfDemand(t *testing.T) {
 // Views with programs: a list, a source without keys, a filter, an error and withheld patches.
 func TestTraceThroughPrograms(t *testing.T) {
 	t.Parallel()
-	relay := startProgram(t, plainFlags("127.0.0.1:0", "listen.admin_token="+traceToken, `views=[
+	relay := startProgram(t, plainFlags("127.0.0.1:0", "listen.admin_token="+traceToken, "topics.rules=[{match: small, keys: 1}]", `views=[
 		{match: matches/*, topic: today, transform: '{key: $topic, data: .score}'},
 		{match: raw, topic: keyed, transform: 'select(.price) | {key: .s, data: (.price + 0)}'},
+		{match: ticks, prefix: each/, transform: 'select(.halted | not) | {topic: "each/\($key)", key: "last", data: .p}'},
 		{match: patches, topic: whole, transform: 'if .bad then error("bad") else {key: $key, data: ., merge: true} end'}]`)...)
 	for _, event := range [][2]string{
 		{"matches/1", `{"score":"1:0"}`}, {"matches/2", `{"score":"2:0"}`},
 		{"raw", `{"s":"A","price":1}`}, {"raw", `{"s":"B","price":2}`}, {"raw", `{"s":"A","price":"x"}`}, {"raw", `{"s":"C","px":3}`},
+		{"ticks?key=IBM", `{"p":1}`}, {"ticks?key=IBM", `{"halted":true}`}, {"small?key=a", "1"}, {"small?key=b", "2"},
 		{"patches?key=k", `{"a":1}`}, {"patches?key=k", `{"bad":true}`}, {"patches?key=k", `{"b":2}`},
 	} {
 		postTo(t, relay.URL("plain")+"/events/"+event[0], "", event[1])
@@ -280,6 +282,9 @@ func TestTraceThroughPrograms(t *testing.T) {
 		{"keyed", "B", `topic raw (at relay) value {"s":"B","price":2}`},
 		{"keyed", "A", "(transform): The transform of the view raw -> keyed fails"},
 		{"keyed", "C", `no output: {"s":"C","px":3}`},
+		{"each/IBM", "last", `no output: {"halted":true}`},
+		{"small", "a", "(evicted)"},
+		{"small", "b", "marks partial, lost keys"},
 		{"whole", "k", "(withheld): The view patches -> whole withholds"},
 	} {
 		eventually(t, c.want, func() (string, bool) {

@@ -56,6 +56,14 @@ func (c Cause) and(format string, args ...any) Cause {
 	return c
 }
 
+// after adds a cause that lies nearer to the origin, if there is one.
+func (c Cause) after(behind Cause) Cause {
+	if behind.Code == None {
+		return c
+	}
+	return c.and("Further back: %s", behind.Text)
+}
+
 // causeOf returns the first cause on the way from the viewer to the origin.
 func causeOf(steps []Step, missing []string) Cause {
 	var c Cause
@@ -64,6 +72,10 @@ func causeOf(steps []Step, missing []string) Cause {
 			s.Relay, s.Value.Age, strings.Join(s.Behind, ", "))
 	} else {
 		c = causeFrom(steps, len(missing) == 0)
+	}
+	if s := &steps[0]; s.has(MarkEvicted) && !s.IsMirror {
+		c = causef(Evicted, "The state of %s has lost %q, so new viewers lack it. Check the topic's keys and bytes, and limits.memory.",
+			s.Topic, s.Key).after(c)
 	}
 	if len(missing) > 0 {
 		return c.and("The trace may be incomplete: no response from %s (unreachable, or an older release).", strings.Join(missing, ", "))
@@ -124,7 +136,7 @@ func publisherCause(s *Step) Cause {
 		c = c.and("The topic has no key %q.", s.Key)
 	}
 	if s.isSilent() {
-		return c.and("That is beyond its event_timeout of %v, so viewers are told that the source is down.", s.EventTimeout)
+		return c.and("That is beyond its event_timeout of %v, so viewers of %s are told that the source is down.", s.EventTimeout, s.Topic)
 	}
 	return c.and("It may have stopped, have its requests refused, or have nothing new to send.")
 }

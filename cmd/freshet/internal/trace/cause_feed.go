@@ -8,7 +8,7 @@ import (
 // feedsCause explains a topic that feeds write to. Of several, it takes those that are known to have
 // the key, if any are, and of their causes the first fault of the relays.
 func feedsCause(s *Step, complete bool) Cause {
-	feeds := slices.DeleteFunc(slices.Clone(s.Feeds), func(f Feed) bool { return f.LastItem == nil && len(f.Misses) == 0 })
+	feeds := slices.DeleteFunc(slices.Clone(s.Feeds), func(f Feed) bool { return !f.knowsKey() })
 	isAmbiguous := len(feeds) != 1 && len(s.Feeds) > 1
 	if len(feeds) == 0 {
 		feeds = s.Feeds
@@ -25,6 +25,10 @@ func feedsCause(s *Step, complete bool) Cause {
 	return c
 }
 
+func (f *Feed) knowsKey() bool {
+	return f.LastItem != nil || slices.ContainsFunc(f.Misses, func(m Message) bool { return !m.IsSimilar })
+}
+
 func feedCause(s *Step, f *Feed, complete bool) Cause {
 	if f.Relay == "" {
 		return notPulledCause(s, f, complete)
@@ -32,7 +36,7 @@ func feedCause(s *Step, f *Feed, complete bool) Cause {
 	if c, ok := demandCause(s, f); ok {
 		return c
 	}
-	miss := f.newestMiss(s)
+	miss, weakMiss := f.newestMiss(s), f.weakMiss(s)
 	// A feed whose messages no longer yield events can be down for that reason.
 	if f.Status != "up" && (miss == nil || miss.Age > f.DownFor || miss.Reason == reasonFailure) {
 		return causef(FeedDown, "The feed %s has not been working for %v: %s", f.Name, f.DownFor, cmp.Or(f.Error, "it is still connecting."))
@@ -46,6 +50,9 @@ func feedCause(s *Step, f *Feed, complete bool) Cause {
 	if s.isFresh() {
 		return s.noFault()
 	}
+	if weakMiss != nil {
+		return weakMissCause(s, f, weakMiss)
+	}
 	if c, ok := s.absence(); ok {
 		return c
 	}
@@ -54,6 +61,9 @@ func feedCause(s *Step, f *Feed, complete bool) Cause {
 	}
 	if s.has(MarkGap) {
 		c := causef(Gap, "The value precedes a gap in the feed %s, and the provider has sent no whole value for it since. An update may have been lost.", f.Name)
+		if m := f.Latest; m != nil && m.Reason == ReasonTransform {
+			c = c.and("The transform causes gaps: it failed on the newest message, %v ago: %s", m.Age, m.Error)
+		}
 		return f.withLimits(s, c)
 	}
 	if f.Poll > 0 && s.Value != nil && s.Value.Age < f.Poll+noticeableLag {
@@ -94,12 +104,11 @@ func demandCause(s *Step, f *Feed) (_ Cause, ok bool) {
 func (f *Feed) newestMiss(s *Step) (found *Message) {
 	for i := range f.Misses {
 		m := &f.Misses[i]
-		// A value's commit follows the messages that arrived with it.
-		followsValue := s.Value == nil || m.Age < s.Value.Age || f.LastItem != nil && m.Age < s.Value.Age+noticeableLag
 		// Withheld patches may have been published since, with a gap.
 		isOwed := m.Reason == ReasonWithheld && s.has(MarkGap)
 		switch {
-		case m.IsSuperseded || !followsValue && !isOwed:
+		case m.IsSuperseded || !f.followsValue(s, m) && !isOwed:
+		case m.IsSimilar || m.isRoutine(s):
 		case m.isFault():
 			return m
 		case found == nil:
@@ -109,10 +118,40 @@ func (f *Feed) newestMiss(s *Step) (found *Message) {
 	return found
 }
 
+// followsValue allows for a value's commit being later than the messages that arrived with it.
+func (f *Feed) followsValue(s *Step, m *Message) bool {
+	return s.Value == nil || m.Age < s.Value.Age || f.LastItem != nil && m.Age < s.Value.Age+noticeableLag
+}
+
+// isRoutine reports whether such messages were left out while the key was still updated, as heartbeats are.
+func (m *Message) isRoutine(s *Step) bool {
+	return !m.isFault() && s.Value != nil && m.KindSince >= s.Value.Age+noticeableLag
+}
+
+// weakMiss returns a message that is either routine or only similar, or nil. One that is both says nothing.
+func (f *Feed) weakMiss(s *Step) *Message {
+	for i := range f.Misses {
+		m := &f.Misses[i]
+		if !m.IsSuperseded && f.followsValue(s, m) && m.IsSimilar != m.isRoutine(s) {
+			return m
+		}
+	}
+	return nil
+}
+
+func weakMissCause(s *Step, f *Feed, m *Message) Cause {
+	if m.IsSimilar {
+		return causef(Unknown, "A message of the feed %s, %v ago, has a name that resembles the key or its topic, and gave no item. "+
+			"If it is an update of the key, the transform or mapping drops it. If not, the provider has sent none.", f.Name, m.Age)
+	}
+	return causef(Unknown, "Messages of the feed %s mention the key and give no item for it, but such messages also came before its value, %v ago. "+
+		"Probably the provider has sent no update. If they are updates, the transform or mapping drops them.", f.Name, s.Value.Age)
+}
+
 // currentMisses counts those since the key's last item.
 func (f *Feed) currentMisses() (n int) {
 	for _, m := range f.Misses {
-		if !m.IsSuperseded {
+		if !m.IsSuperseded && !m.IsSimilar {
 			n++
 		}
 	}

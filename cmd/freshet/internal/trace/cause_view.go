@@ -21,10 +21,16 @@ func viewCause(s *Step, further []Step, complete bool) Cause {
 	}
 	behind := causeFrom(further, complete)
 	if c, ok := s.viewDelay(); ok {
-		if behind.Code == None {
-			return c
-		}
-		return c.and("Further back: %s", behind.Text)
+		return c.after(behind)
+	}
+	if c, ok := s.unusedSource(source); ok {
+		return c.after(behind)
+	}
+	// The output's value must have come from somewhere, so a source that lacks the key is the wrong guess.
+	blamesSender := behind.Code == Provider || behind.Code == Publisher || behind.Code == NoDemand
+	if v.IsAssumed && blamesSender && s.Value != nil && source.Value == nil {
+		return causef(Unknown, "None of the events of %s that were tried yields %s in the view %s. Trace the key that it is made from in %s.",
+			v.Source, s.subject(), v.Name, v.Source)
 	}
 	if v.IsAssumed && behind.Code == None && !s.isFresh() {
 		return causef(Unknown, "%s is current, but none of its events that were tried yields %s. "+
@@ -68,12 +74,8 @@ func (s *Step) viewFault() (_ Cause, ok bool) {
 		return c, true
 	}
 	if m := v.Miss; m != nil && m.Age >= v.Delay {
-		if m.Reason == ReasonTransform {
-			return causef(Transform, "The transform of the view %s fails on an event that %s had %v ago: %s", v.Name, v.Source, m.Age, m.Error), true
-		}
-		if !s.isFresh() {
-			return causef(Transform, "The transform of the view %s makes no item for %s of an event that %s had %v ago.",
-				v.Name, s.subject(), v.Source, m.Age), true
+		if m.Reason == ReasonTransform || !s.isFresh() {
+			return s.viewMissCause(), true
 		}
 	}
 	if !s.lacksInput() || v.Input.Age < v.hold() {
@@ -94,6 +96,30 @@ func (s *Step) viewFault() (_ Cause, ok bool) {
 	}
 	return causef(Unknown, "%s had an event %v ago that %s lacks, although the view %s does not lag. "+
 		"The view may have had another transform then, or the output no longer retains it.", v.Source, v.Input.Age, s.Topic, v.Name), true
+}
+
+func (s *Step) viewMissCause() Cause {
+	v, m := s.View, s.View.Miss
+	if m.Reason == ReasonTransform {
+		return causef(Transform, "The transform of the view %s fails on an event that %s had %v ago: %s", v.Name, v.Source, m.Age, m.Error)
+	}
+	return causef(Transform, "The transform of the view %s makes no item for %s of an event that %s had %v ago.",
+		v.Name, s.subject(), v.Source, m.Age)
+}
+
+// unusedSource explains an old value whose source key has had newer events, none of which yields it.
+func (s *Step) unusedSource(source *Step) (_ Cause, ok bool) {
+	v := s.View
+	switch {
+	case !v.HasProgram || v.Input == nil || v.Input.Age < v.hold()+freshFor:
+		return Cause{}, false
+	case v.Miss != nil: // a delay still holds it back, as it always does the newest of a busy key
+		return s.viewMissCause(), true
+	case source.Value == nil || v.Input.Age-source.Value.Age < noticeableLag:
+		return Cause{}, false
+	}
+	return causef(Unknown, "The last event that yields %s in the view %s is %v old, and %s has had newer ones for %q. "+
+		"Either they are about something else, or the view's transform drops them.", s.subject(), v.Name, v.Input.Age, v.Source, v.SourceKey), true
 }
 
 // viewDelay explains an event that the view holds back on purpose.

@@ -41,6 +41,9 @@ func (l Log) Read(key string) Findings {
 	found := Findings{Copy: c, Head: l.Ring.Head().Seq}
 	if e, ok := Newest(l.Ring, key); ok {
 		c.Value, found.Seq = ValueOf(&e), e.At.Seq
+		if key != "" && !c.Value.IsRemoval && l.hasEvicted(key, e.At.Seq) {
+			c.Marks = append(c.Marks, MarkEvicted)
+		}
 	}
 	if last := l.Ring.LastEvent(); !last.IsZero() {
 		c.LastEvent = new(Since(last))
@@ -61,6 +64,18 @@ func (l Log) Read(key string) Findings {
 		c.Marks = append(c.Marks, MarkEnded)
 	}
 	return found
+}
+
+// hasEvicted reports whether the state lacks a key, whose newest event has this sequence.
+func (l Log) hasEvicted(key string, seq uint64) bool {
+	if !l.Ring.Partial() {
+		return false
+	}
+	from, upTo := ringbuf.CursorAfter(seq-1), ringbuf.CursorAfter(seq)
+	filter := ringbuf.NewKeySet([]string{key}, nil).Filter()
+	values, _, _ := l.Ring.Changes(&from, ringbuf.StateQuery{Filter: filter, Since: upTo, UpTo: upTo, Bytes: 1})
+	newest, _ := l.Ring.Newest(key) // a key that has changed meanwhile is left out, too
+	return len(values) == 0 && newest.At.Seq == seq
 }
 
 // isSilent reports whether the topic is past its event_timeout.

@@ -39,10 +39,20 @@ func missed(reason string, ages ...Seconds) (r Recording) {
 	return r
 }
 
+// missedLike returns a miss of a second ago, whose kind first came so long ago.
+func missedLike(since Seconds, isSimilar bool) Feed {
+	m := Message{Reason: ReasonNoOutput, Age: 1, KindSince: since, IsSimilar: isSimilar}
+	return Feed{Recording: Recording{Misses: []Message{m}}}
+}
+
 func TestCauses(t *testing.T) {
 	follower := Findings{Copy: &Copy{Relay: "b", Value: valueAged(90)}, Head: 3, Seq: 3}
 	unfed := owned(60)
 	unfed.IsFed = false
+	keyless := owned(60)
+	keyless.Copy.Value = nil
+	failing := Feed{Recording: Recording{Latest: &Message{Reason: ReasonTransform, Error: "cannot add"}}}
+	delayedMiss := View{HasProgram: true, Delay: 10, Input: valueAged(70), Miss: &Message{Reason: ReasonNoOutput}}
 	kept := func(s Seconds) Feed { return Feed{Recording: Recording{Kept: &s, KeptAll: &s}} }
 	for name, c := range map[string]struct {
 		at, source, atOther Findings
@@ -50,34 +60,43 @@ func TestCauses(t *testing.T) {
 		code                Code
 		text                string
 	}{
-		"fresh":                     {at: owned(1).fedBy(Feed{}), code: None},
-		"fresh, other kinds skip":   {at: owned(1).fedBy(Feed{Recording: missed(ReasonNoOutput, 0)}), code: None, text: "A newer message"},
-		"miss before the value":     {at: owned(60).fedBy(Feed{Recording: missed(ReasonNoOutput, 70)}), code: Provider},
-		"miss after the value":      {at: owned(60).fedBy(Feed{Recording: missed(ReasonNoOutput, 50)}), code: Transform},
-		"one notice after a gap":    {at: owned(60, MarkGap).fedBy(Feed{Recording: missed(ReasonNoOutput, 50)}), code: Unknown},
-		"short memory is admitted":  {at: owned(60).fedBy(kept(30)), code: Provider, text: "only for the last 30s"},
-		"hardly any memory":         {at: owned(60).fedBy(kept(1)), code: Unknown},
-		"feed was removed":          {at: owned(60), code: Publisher, text: "A feed has written"},
-		"gap":                       {at: owned(60, MarkGap).fedBy(Feed{}), code: Gap},
-		"withheld, then published":  {at: owned(1, MarkGap).fedBy(Feed{Recording: missed(ReasonWithheld, 9)}), code: Withheld},
-		"down":                      {at: owned(60).fedBy(Feed{Status: "down", DownFor: 20, Error: "401", Recording: missed(ReasonNoOutput, 30)}), code: FeedDown, text: "401"},
-		"down since nothing maps":   {at: owned(60).fedBy(Feed{Status: "down", DownFor: 20, Recording: missed(ReasonNoOutput, 1)}), code: Transform},
-		"feed lags":                 {at: owned(0).fedBy(Feed{Lag: 8}), code: FeedLag},
-		"poll repeats":              {at: owned(60).fedBy(Feed{Poll: 5, Recording: Recording{LastItem: new(Seconds(1))}}), code: Provider, text: "not changed"},
-		"before the next poll":      {at: owned(40).fedBy(Feed{Poll: 60}), code: None},
-		"publisher below a prefix":  {at: unfed.fedBy(Feed{IsShared: true}), code: Publisher, text: `not sent "k" for 1m0s`},
-		"ended":                     {at: owned(60, MarkEnded), code: Ended},
-		"follower behind":           {at: owned(4), atOther: follower, code: Replication, text: "viewers at b"},
-		"follower just behind":      {at: owned(0), atOther: follower, code: None},
-		"owner is older":            {atOther: follower, missing: []string{"old"}, code: Unknown, text: "no response from old"},
-		"puller is older":           {at: Findings{Copy: owned(60).Copy, Feeds: []Feed{{Name: "f"}}}, missing: []string{"old"}, code: Unknown},
-		"backlog":                   {at: owned(0).derivedBy(View{Lag: 30, Input: valueAged(20)}), source: owned(20), code: ViewLag},
-		"lag of other keys":         {at: owned(600).derivedBy(View{Lag: 30, Input: valueAged(601)}), source: owned(601), code: Publisher},
-		"delay":                     {at: owned(0).derivedBy(View{Delay: 900, Input: valueAged(1)}), source: owned(1), code: ViewDelay},
-		"delay has passed":          {at: owned(100).derivedBy(View{Delay: 900, Input: valueAged(1000)}), source: owned(1000), code: Publisher},
-		"every":                     {at: owned(20).derivedBy(View{Every: 30, Input: valueAged(1)}), source: owned(1), code: ViewDelay},
-		"output lacks it, no lag":   {at: owned(60).derivedBy(View{Input: valueAged(30)}), source: owned(30), code: Unknown},
-		"clock skew is no evidence": {at: owned(31).derivedBy(View{Input: valueAged(30)}), source: owned(30), code: Publisher},
+		"fresh":                      {at: owned(1).fedBy(Feed{}), code: None},
+		"fresh, other kinds skip":    {at: owned(1).fedBy(Feed{Recording: missed(ReasonNoOutput, 0)}), code: None, text: "A newer message"},
+		"miss before the value":      {at: owned(60).fedBy(Feed{Recording: missed(ReasonNoOutput, 70)}), code: Provider},
+		"miss after the value":       {at: owned(60).fedBy(Feed{Recording: missed(ReasonNoOutput, 50)}), code: Transform},
+		"one notice after a gap":     {at: owned(60, MarkGap).fedBy(Feed{Recording: missed(ReasonNoOutput, 50)}), code: Unknown},
+		"a new kind of miss":         {at: owned(60).fedBy(missedLike(59, false)), code: Transform},
+		"heartbeats list the key":    {at: owned(60).fedBy(missedLike(300, false)), code: Unknown, text: "also came before"},
+		"another spelling":           {at: owned(60).fedBy(missedLike(59, true)), code: Unknown, text: "resembles"},
+		"heartbeats resemble it":     {at: owned(60).fedBy(missedLike(300, true)), code: Provider},
+		"gaps of other keys' errors": {at: owned(0, MarkGap).fedBy(failing), code: Gap, text: "cannot add"},
+		"only the log has it":        {at: owned(1, MarkEvicted), code: Evicted},
+		"a delayed view drops it":    {at: owned(60).derivedBy(delayedMiss), source: owned(0), code: Transform},
+		"newer events yield nothing": {at: owned(60).derivedBy(View{HasProgram: true, Input: valueAged(60)}), source: owned(0), code: Unknown},
+		"wrong guess of the source":  {at: owned(60).derivedBy(View{HasProgram: true, IsAssumed: true}), source: keyless, code: Unknown},
+		"short memory is admitted":   {at: owned(60).fedBy(kept(30)), code: Provider, text: "only for the last 30s"},
+		"hardly any memory":          {at: owned(60).fedBy(kept(1)), code: Unknown},
+		"feed was removed":           {at: owned(60), code: Publisher, text: "A feed has written"},
+		"gap":                        {at: owned(60, MarkGap).fedBy(Feed{}), code: Gap},
+		"withheld, then published":   {at: owned(1, MarkGap).fedBy(Feed{Recording: missed(ReasonWithheld, 9)}), code: Withheld},
+		"down":                       {at: owned(60).fedBy(Feed{Status: "down", DownFor: 20, Error: "401", Recording: missed(ReasonNoOutput, 30)}), code: FeedDown, text: "401"},
+		"down since nothing maps":    {at: owned(60).fedBy(Feed{Status: "down", DownFor: 20, Recording: missed(ReasonNoOutput, 1)}), code: Transform},
+		"feed lags":                  {at: owned(0).fedBy(Feed{Lag: 8}), code: FeedLag},
+		"poll repeats":               {at: owned(60).fedBy(Feed{Poll: 5, Recording: Recording{LastItem: new(Seconds(1))}}), code: Provider, text: "not changed"},
+		"before the next poll":       {at: owned(40).fedBy(Feed{Poll: 60}), code: None},
+		"publisher below a prefix":   {at: unfed.fedBy(Feed{IsShared: true}), code: Publisher, text: `not sent "k" for 1m0s`},
+		"ended":                      {at: owned(60, MarkEnded), code: Ended},
+		"follower behind":            {at: owned(4), atOther: follower, code: Replication, text: "viewers at b"},
+		"follower just behind":       {at: owned(0), atOther: follower, code: None},
+		"owner is older":             {atOther: follower, missing: []string{"old"}, code: Unknown, text: "no response from old"},
+		"puller is older":            {at: Findings{Copy: owned(60).Copy, Feeds: []Feed{{Name: "f"}}}, missing: []string{"old"}, code: Unknown},
+		"backlog":                    {at: owned(0).derivedBy(View{Lag: 30, Input: valueAged(20)}), source: owned(20), code: ViewLag},
+		"lag of other keys":          {at: owned(600).derivedBy(View{Lag: 30, Input: valueAged(601)}), source: owned(601), code: Publisher},
+		"delay":                      {at: owned(0).derivedBy(View{Delay: 900, Input: valueAged(1)}), source: owned(1), code: ViewDelay},
+		"delay has passed":           {at: owned(100).derivedBy(View{Delay: 900, Input: valueAged(1000)}), source: owned(1000), code: Publisher},
+		"every":                      {at: owned(20).derivedBy(View{Every: 30, Input: valueAged(1)}), source: owned(1), code: ViewDelay},
+		"output lacks it, no lag":    {at: owned(60).derivedBy(View{Input: valueAged(30)}), source: owned(30), code: Unknown},
+		"clock skew is no evidence":  {at: owned(31).derivedBy(View{Input: valueAged(30)}), source: owned(30), code: Publisher},
 	} {
 		got := Follow(t.Context(), Query{Topic: "t", Key: "k"}, func(_ context.Context, q Query) (map[string]Findings, []string) {
 			if q.Topic == "source" {

@@ -3,6 +3,7 @@ package trace
 import (
 	"encoding/json"
 	"fmt"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,44 +17,80 @@ const (
 	excerptLead = 100
 )
 
-// Mentions reports whether a text has a word; see indexOfWord.
-func Mentions(text, word string) bool { return indexOfWord(text, word) >= 0 }
+// shortWordBytes is the length up to which a key is easily confused with a message's own vocabulary: T is a
+// ticker symbol, and also the name of the type field at several providers.
+const shortWordBytes = 2
 
-// indexOfWord returns where a text has a word, also as JSON escapes it and in any ASCII case, or -1.
-// BTC is in "trades.btc@1s", but not in "BTCUSD" or "BTC-USD".
-func indexOfWord(text, word string) int {
-	if word == "" {
-		return -1
+// Mentions reports whether a message has a word; see indexOfMention.
+func Mentions(text, word string) bool { return indexOfMention(text, word) >= 0 }
+
+// IsPartOf reports whether a name has another as a whole word, as "us:ibm" has "IBM".
+func IsPartOf(part, name string) bool {
+	for range occurrences(name, part) {
+		return true
 	}
-	text = lowerASCII(text)
-	for _, form := range formsOf(word) {
-		form = lowerASCII(form)
-		for from := 0; ; {
-			i := strings.Index(text[from:], form)
-			if i < 0 {
-				break
-			}
-			start, end := from+i, from+i+len(form)
-			if !isAlphanumeric(text, start-1) && !continuesName(text, end) {
-				return start
-			}
-			from = start + 1
+	return false
+}
+
+// indexOfMention returns where a message has a word, or -1. A short word counts only in its own case, and
+// as a field's name only if the value is an object.
+func indexOfMention(text, word string) int {
+	for start, end := range occurrences(text, word) {
+		if len(word) > shortWordBytes {
+			return start
+		}
+		isOtherCase := end-start == len(word) && text[start:end] != word
+		value, isField := strings.CutPrefix(text[end:], `":`)
+		isScalarField := isField && !strings.HasPrefix(strings.TrimLeft(value, " "), "{")
+		if !isOtherCase && !isScalarField {
+			return start
 		}
 	}
 	return -1
 }
 
+// occurrences yields the start and end of a word in a text, also as JSON escapes it and in any ASCII case.
+// BTC is in "trades.btc@1s", but not in "BTCUSD" or "BTC-USD".
+func occurrences(text, word string) iter.Seq2[int, int] {
+	return func(yield func(start, end int) bool) {
+		if word == "" {
+			return
+		}
+		text := lowerASCII(text)
+		for _, form := range formsOf(word) {
+			form = lowerASCII(form)
+			for from := 0; ; {
+				i := strings.Index(text[from:], form)
+				if i < 0 {
+					break
+				}
+				start, end := from+i, from+i+len(form)
+				isWhole := !isAlphanumeric(text, start-1) && !continuesName(text, end)
+				if isWhole && !yield(start, end) {
+					return
+				}
+				from = start + 1
+			}
+		}
+	}
+}
+
 // hasString reports whether a text has exactly the word as a JSON string.
 func hasString(text, word string) bool {
-	return slices.ContainsFunc(formsOf(word), func(form string) bool { return strings.Contains(text, `"`+form+`"`) })
+	isQuoted := func(form string) bool { return strings.Contains(text, `"`+form+`"`) }
+	return slices.ContainsFunc(formsOf(word), isQuoted) && Mentions(text, word)
 }
 
 // formsOf returns a word as it is, and as common JSON encoders write it.
 func formsOf(word string) []string {
 	quoted, _ := json.Marshal(word) // a string cannot fail
-	escaped := string(quoted[1 : len(quoted)-1])
-	return slices.Compact([]string{word, escaped, strings.ReplaceAll(escaped, "/", `\/`), escapeNonASCII(escaped)})
+	forHTML := string(quoted[1 : len(quoted)-1])
+	plain := unescapeHTML.Replace(forHTML)
+	return slices.Compact([]string{word, plain, forHTML, strings.ReplaceAll(plain, "/", `\/`), escapeNonASCII(plain)})
 }
+
+// unescapeHTML undoes the escapes that only Go's encoder makes.
+var unescapeHTML = strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">", `\u0026`, "&")
 
 func escapeNonASCII(text string) string {
 	var escaped []byte
@@ -93,7 +130,7 @@ func continuesName(lower string, i int) bool {
 
 // Excerpt returns a bounded part of a text, around the word if it has it.
 func Excerpt(text, word string) string {
-	start := max(0, min(indexOfWord(text, word)-excerptLead, len(text)-maxExcerptBytes))
+	start := max(0, min(indexOfMention(text, word)-excerptLead, len(text)-maxExcerptBytes))
 	end := min(len(text), start+maxExcerptBytes)
 	excerpt := strings.ToValidUTF8(text[start:end], "")
 	if start > 0 {

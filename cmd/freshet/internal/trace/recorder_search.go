@@ -32,8 +32,21 @@ type search struct {
 	word       string // "" = messages cannot be told apart
 	// name is the last segment of the topic, if other topics of the feed have the same key. A message
 	// must then mention it, too.
-	name   string
-	redact Redactor
+	name string
+	// isWordUnsent says that the key is the program's own word, such as "price", so that only name counts.
+	isWordUnsent bool
+	// spellings are those of the word, and of the topic's last segment if the feed has many topics.
+	spellings []string
+	redact    Redactor
+}
+
+// A miss is a message that may be about the key, and gave no item for it.
+type miss struct {
+	*recorded
+	reason       string
+	spelling     string // what it has instead of a mention
+	isSuperseded bool
+	kind         string
 }
 
 // Search returns what the messages say about a key.
@@ -42,24 +55,69 @@ func (r *Recorder) Search(q Query, redact Redactor) Recording {
 	found := Recording{Kept: new(lossySince.age()), KeptAll: new(min(lossySince.age(), wholeSince.age()))}
 	s := search{topic: hash(q.Topic), key: hash(q.Key), anyKey: q.Key == "", word: cmp.Or(q.Key, q.Word), redact: redact}
 	messages = slices.DeleteFunc(messages, func(m recorded) bool { return m.topic != s.topic && m.topic != hash("") })
-	if slices.ContainsFunc(messages, s.hasKeyElsewhere) {
-		s.name = path.Base(q.Topic)
-	}
+	s.learnNames(messages, path.Base(q.Topic))
+	var misses []miss
 	for i := range messages {
 		m := &messages[i]
 		reason, isPassed := s.judge(m)
-		switch {
-		case isPassed && found.LastItem == nil:
+		if isPassed && found.LastItem == nil {
 			found.LastItem = new(m.at.age())
-		case reason != "" && len(found.Misses) < maxMisses:
-			miss := s.excerpt(m, reason)
-			miss.IsSuperseded = found.LastItem != nil
-			found.Misses = append(found.Misses, miss)
-		case i == 0 && len(m.items) == 0:
-			found.Latest = new(s.excerpt(m, cmp.Or(m.reason, ReasonNoOutput)))
+		}
+		var spelling string
+		if reason == "" && len(m.items) == 0 {
+			reason, spelling = cmp.Or(m.reason, ReasonNoOutput), findSpelling(m.text, s.spellings)
+			if spelling == "" && i == 0 {
+				found.Latest = new(s.excerpt(m, reason, ""))
+			}
+			if spelling == "" {
+				continue
+			}
+		}
+		if reason != "" {
+			misses = append(misses, miss{m, reason, spelling, found.LastItem != nil, reason + kindOf(m.text)})
 		}
 	}
+	found.Misses = s.choose(misses)
 	return found
+}
+
+// learnNames decides what a message must mention, by those that have yielded the key for other topics.
+func (s *search) learnNames(messages []recorded, lastSegment string) {
+	if i := slices.IndexFunc(messages, s.hasKeyElsewhere); i >= 0 {
+		s.name = lastSegment
+		s.isWordUnsent = !s.anyKey && !messages[i].isCut && !Mentions(messages[i].text, s.word)
+	}
+	s.spellings = spellingsOf(s.word)
+	if len(messages) > 0 && messages[0].topic != s.topic {
+		s.spellings = spellingsOf(lastSegment)
+		if s.name == "" {
+			s.spellings = append(s.spellings, spellingsOf(s.word)...)
+		}
+	}
+}
+
+// choose returns the newest misses. The newest of each kind has precedence, so that frequent heartbeats do
+// not hide a rare update.
+func (s *search) choose(misses []miss) (chosen []Message) {
+	oldest := map[string]instant{}
+	var leaders, others []miss
+	for _, m := range misses {
+		if _, isKnown := oldest[m.kind]; isKnown {
+			others = append(others, m)
+		} else {
+			leaders = append(leaders, m)
+		}
+		oldest[m.kind] = m.at
+	}
+	shown := append(leaders, others...)[:min(len(misses), maxMisses)]
+	slices.SortStableFunc(shown, func(a, b miss) int { return cmp.Compare(b.at, a.at) })
+	for _, m := range shown {
+		message := s.excerpt(m.recorded, m.reason, m.spelling)
+		message.IsSuperseded, message.IsSimilar = m.isSuperseded, m.spelling != ""
+		message.KindSince = oldest[m.kind].age()
+		chosen = append(chosen, message)
+	}
+	return chosen
 }
 
 // snapshot returns all messages, the newest first. The feed waits only while the pages are copied.
@@ -131,16 +189,18 @@ func (s *search) isMentioned(m *recorded) bool {
 		return s.name != "" && has(m.text, s.name)
 	case s.name == "":
 		return has(m.text, s.word)
+	case s.isWordUnsent:
+		return len(m.items) == 0 && has(m.text, s.name)
 	}
 	return has(m.text, s.word) && has(m.text, s.name)
 }
 
-func (s *search) excerpt(m *recorded, reason string) Message {
+func (s *search) excerpt(m *recorded, reason, spelling string) Message {
 	text := redactCredentials(s.redact.Message(m.text)) // before the excerpt, which could have half a secret
 	if m.isCut {
 		text = text[:max(0, len(text)-cutMargin)]
 	}
-	excerpt := Message{Text: Excerpt(text, cmp.Or(s.word, s.name)), Age: m.at.age(), Reason: reason}
+	excerpt := Message{Text: Excerpt(text, cmp.Or(spelling, s.name, s.word)), Age: m.at.age(), Reason: reason}
 	if m.err != "" && reason != ReasonWithheld {
 		excerpt.Error = s.redact.Error(redactCredentials(m.err))
 	}

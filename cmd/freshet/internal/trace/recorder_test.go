@@ -84,6 +84,49 @@ func TestSearchTellsTopicsWithTheSameKeyApart(t *testing.T) {
 	}
 }
 
+func TestSearchFindsNamesThatAProgramBuilds(t *testing.T) {
+	for _, c := range []struct {
+		pull, topic, key string
+		want             []string
+	}{
+		{"", "stocks/SAP", "price", []string{"SAP false"}},
+		{"", "stocks/SAP", "volume", []string{"SAP true"}},
+		{"", "stocks/BMW", "price", nil},
+		{"q", "q", "DE:SAP", []string{"SAP true"}},
+		{"q", "q", "btcusd", []string{"BTC-USD true"}},
+		{"q", "q", "DE:BMW", nil},
+	} {
+		r := NewRecorder()
+		record(r, c.pull, `IBM`, itemOf("stocks/IBM", "price"))
+		record(r, c.pull, `"SAP"`)
+		record(r, c.pull, `"BTC-USD"`)
+		var got []string
+		for _, m := range r.Search(Query{Topic: c.topic, Key: c.key}, redactor).Misses {
+			got = append(got, fmt.Sprint(strings.Trim(m.Text, `"`), " ", m.IsSimilar))
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s in %s: got %q, want %q", c.key, c.topic, got, c.want)
+		}
+	}
+}
+
+func TestHeartbeatsHideNoUpdate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := NewRecorder()
+		for i := range 20 {
+			record(r, "q", fmt.Sprintf(`{"seq":%d,"subscribed":["IBM"]}`, i))
+			if i == 10 {
+				record(r, "q", `{"s":"IBM","px":1}`)
+			}
+			time.Sleep(time.Second)
+		}
+		misses := r.Search(Query{Topic: "q", Key: "IBM"}, redactor).Misses
+		if len(misses) != maxMisses || misses[0].KindSince != 20 || misses[maxMisses-1].KindSince != 10 {
+			t.Errorf("%+v", misses)
+		}
+	})
+}
+
 func TestRecorderIsBoundedAndSaysHowFarItReaches(t *testing.T) {
 	if unsafe.Sizeof(entry{}) > entryBytes || unsafe.Sizeof(item{}) > itemBytes {
 		t.Errorf("an entry has %d bytes, and an item %d", unsafe.Sizeof(entry{}), unsafe.Sizeof(item{}))
@@ -159,6 +202,8 @@ func TestMentions(t *testing.T) {
 	}{
 		{`"BRK.B"`, "BRK", false}, {`"BRK.B"`, "BRK.B", true}, {`AAPL`, "A", false}, {`btcusdt@trade`, "BTCUSDT", true},
 		{`"EUR\/USD"`, "EUR/USD", true}, {`"K\u00F6ln"`, "Köln", true}, {`"a\"b"`, `a"b`, true}, {`x`, "", false},
+		{`"M&S \"B\""`, `M&S "B"`, true}, {`"M\u0026S"`, "M&S", true},
+		{`{"T":"q","t":1}`, "T", false}, {`{"T":"q","S":"T"}`, "T", true}, {`{"type":"a"}`, "A", false}, {`{"GE": {"p":1}}`, "GE", true},
 	} {
 		if got := Mentions(c.text, c.word); got != c.want {
 			t.Errorf("Mentions(%q, %q) = %v", c.text, c.word, got)

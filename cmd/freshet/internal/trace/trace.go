@@ -106,6 +106,7 @@ const (
 	MarkGap        Mark = "gap"       // the value precedes a gap
 	MarkPartial    Mark = "partial"   // the state has lost keys, or has values that precede a gap
 	MarkLostKeys   Mark = "lost_keys" // it is partial for the first reason
+	MarkEvicted    Mark = "evicted"   // the state has lost this value, and only the log has it
 	MarkSourceDown Mark = "source_down"
 	MarkEnded      Mark = "ended"
 )
@@ -186,6 +187,11 @@ type Message struct {
 	Reason       string  `json:"reason"`
 	Error        string  `json:"error,omitempty"`
 	IsSuperseded bool    `json:"superseded,omitempty"` // a later message gave an item for the key
+
+	// IsSimilar says that it has only a part or another spelling of the key or its topic.
+	IsSimilar bool `json:"similar,omitempty"`
+	// KindSince is the age of the oldest such message with the same fields.
+	KindSince Seconds `json:"kind_since_seconds,omitempty"`
 }
 
 // The values of Message.Reason that causes depend on. A feed also has the other reasons of

@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"math"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -169,7 +170,11 @@ func (s *search) rerun(ctx context.Context, candidates []candidate, guess trace.
 				return *found
 			}
 		}
-		guess.Miss = s.missAfter(ctx, c, 0, guess.SourceKey)
+		if found := s.tryNamesakes(ctx, c); found != nil {
+			guess = *found
+		} else {
+			guess.Miss = s.missAfter(ctx, c, 0, guess.SourceKey)
+		}
 	}
 	for _, c := range candidates {
 		for e := range newestFirst(c.ring) {
@@ -183,6 +188,31 @@ func (s *search) rerun(ctx context.Context, candidates []candidate, guess trace.
 		}
 	}
 	return guess
+}
+
+// tryNamesakes runs the program on the events whose key is a part of the traced name. In a large state,
+// the time may not suffice for all.
+func (s *search) tryNamesakes(ctx context.Context, c candidate) *trace.View {
+	for e := range newestFirst(c.ring) {
+		if ctx.Err() != nil {
+			break
+		}
+		if !s.isNamedAfter(string(ringbuf.HeaderOf(e.Body).Key)) {
+			continue
+		}
+		if found, _ := s.try(c.topic, &e); found != nil {
+			found.Miss = s.missAfter(ctx, c, e.At.Seq, found.SourceKey)
+			return found
+		}
+	}
+	return nil
+}
+
+// isNamedAfter reports whether a source's key is a part of the traced key, or of its topic's last segment.
+func (s *search) isNamedAfter(sourceKey string) bool {
+	name := cmp.Or(s.query.Key, s.query.Word) + " " + path.Base(s.query.Topic)
+	mayBePart := strings.Contains(strings.ToLower(name), strings.ToLower(sourceKey)) // much cheaper
+	return mayBePart && trace.IsPartOf(sourceKey, name)
 }
 
 // missAfter returns the newest event about the key behind a sequence, if it yields nothing for the key.
@@ -206,7 +236,7 @@ func (s *search) isAboutKey(source string, e *ringbuf.Event, sourceKey string) b
 	switch {
 	case sourceKey != "" && key != sourceKey:
 		return false
-	case sourceKey != "" && trace.Mentions(word, sourceKey), s.isNamesake(source):
+	case s.isNamedAfter(sourceKey), s.isNamesake(source):
 		return true
 	}
 	return trace.Mentions(string(ringbuf.DataOf(e.Body)), word)
