@@ -237,16 +237,37 @@ func TestConflatedRemovalIsNotRepeatedAtARestart(t *testing.T) {
 		r.reload(views)
 		before := r.log("b")
 
-		r.reload("[]") // as after a crash, the record is at the beginning
-		in, err := r.node.Inspect(r.t.Context(), "a")
-		r.must(err)
-		old := record{at: in.Ring.Before(ringbuf.Cursor{})}.body("a -> b")
-		_, _, _, err = r.node.Commit(r.t.Context(), agree.CursorLog+"a", "", 0, []ringbuf.Entry{{Body: old}})
-		r.must(err)
-		r.reload(views)
-		r.pass(time.Minute)
+		r.repeat(views)
 		r.want("b", before...)
 		r.wantState("b", 1, true)
+	})
+}
+
+// repeat has the view from a to b repeat all events, as after a crash with its record at the beginning.
+func (r *rig) repeat(views string) {
+	r.reload("[]")
+	in, err := r.node.Inspect(r.t.Context(), "a")
+	r.must(err)
+	old := record{at: in.Ring.Before(ringbuf.Cursor{})}.body("a -> b")
+	_, _, _, err = r.node.Commit(r.t.Context(), agree.CursorLog+"a", "", 0, []ringbuf.Entry{{Body: old}})
+	r.must(err)
+	r.reload(views)
+	r.pass(time.Minute)
+}
+
+// The removal has replaced the last value. The successor repeats the repair between the two, and so commits it.
+func TestEndedSourceStaysOutOfAConflatedList(t *testing.T) {
+	const views = `[{match: a, topic: b, every: 1s, transform: '{key: $topic, data: .}'}]`
+	play(t, views, func(r *rig) {
+		r.post("a", "k=1", "reset", "k=1")
+		r.pass(time.Minute)
+		r.post("a", "k=2")
+		r.post("a", "k=3")
+		r.end("a", false)
+		r.pass(time.Minute)
+		r.want("b", "a=1", "a=2", "-a=3")
+		r.repeat(views)
+		r.wantState("b", 0, false)
 	})
 }
 

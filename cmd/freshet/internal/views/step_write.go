@@ -195,5 +195,11 @@ func (s *step) removeFromList(ending ending) {
 		last = nil
 	}
 	body, _ := sse.Event{Key: s.topic, Remove: true, Data: last}.AppendBody(nil) // the list has had both
-	s.emitAs(s.publishKey(fmt.Sprint("end ", s.log.Ended.UnixMilli())), 1, s.outputLog, body)
+	// A successor may commit a last value that conflation has dropped here. Its removal must be no repeat.
+	number := uint64(1)
+	newest, _ := s.round.rings[s.output].Newest(s.topic)
+	if ringbuf.HeaderOf(newest.Body).Op == ringbuf.OpSet {
+		number += newest.At.Seq
+	}
+	s.emitAs(s.publishKey(fmt.Sprint("end ", s.log.Ended.UnixMilli())), number, s.outputLog, body)
 }
