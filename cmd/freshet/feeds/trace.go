@@ -29,7 +29,11 @@ func recordMessages(source *origin.Source) {
 	recorder, health := trace.NewRecorder(), source.Health
 	source.Sink = recordingSink{source.Sink.(sink), recorder}
 	source.Health = func(topic string, err error) {
-		recorder.SetHealth(topic, err)
+		var failure string
+		if err != nil {
+			failure = source.Describe(err) // now, while the login still knows the secrets that it may quote
+		}
+		recorder.SetHealth(topic, failure)
 		health(topic, err)
 	}
 }
@@ -70,8 +74,8 @@ func (f *Feeds) Trace(q trace.Query, relay string) (feeds []trace.Feed) {
 func (c *configured) completed(feed trace.Feed, source *origin.Source, pullTopic string, q trace.Query) trace.Feed {
 	settings, recorder := c.settings[source].feed, recorderOf(source)
 	feed.Poll = trace.SecondsOf(settings.Poll)
-	if err := recorder.Failure(pullTopic); err != nil && feed.Status != "up" {
-		feed.Error = source.Describe(err)
+	if feed.Status != "up" {
+		feed.Error = recorder.Failure(pullTopic)
 	}
 	if feed.Relay == "" {
 		return feed

@@ -31,7 +31,7 @@ type Recorder struct {
 	mu sync.Mutex
 	// Messages that gave no item or lost one are kept apart, so that a busy feed does not displace them.
 	lossy, whole tape
-	failures     map[string]error // by topic; "" = of a feed of many
+	failures     map[string]string // by topic; "" = of a feed of many
 }
 
 // A tape has the newest messages. When its newer page is full, the older one is overwritten.
@@ -190,22 +190,22 @@ func (p *page) addItems(topic string, outputs []origin.Output) {
 	}
 }
 
-// SetHealth notes why the pull of a topic fails; nil = it works.
-func (r *Recorder) SetHealth(topic string, failure error) {
+// SetHealth notes why the pull of a topic fails, without secrets; "" = it works.
+func (r *Recorder) SetHealth(topic, failure string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if failure == nil {
+	if failure == "" {
 		delete(r.failures, topic)
 		return
 	}
 	if r.failures == nil || len(r.failures) >= maxFailures {
-		r.failures = map[string]error{}
+		r.failures = map[string]string{}
 	}
 	r.failures[topic] = failure
 }
 
-// Failure returns the last error of SetHealth for a topic.
-func (r *Recorder) Failure(topic string) error {
+// Failure returns what SetHealth has last noted for a topic.
+func (r *Recorder) Failure(topic string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.failures[topic]
