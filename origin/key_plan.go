@@ -28,7 +28,7 @@ type KeyPlan interface {
 	Messages(keys, all []string, subscribe bool) []string
 	// Subscribed is called with all keys that the provider has been asked for on this connection.
 	Subscribed(keys []string)
-	// HasValue is called when a subscribed key has got a value, or lost it.
+	// HasValue is called when a subscribed key has got a value, or lost it. It may be repeated.
 	HasValue(key string, has bool)
 	// EarlyPollInterval returns the least time between two polls that new keys bring forward.
 	EarlyPollInterval() time.Duration
@@ -62,7 +62,7 @@ type plannedKeys struct {
 	used       bool            // it has had a key
 	outbox     []string        // messages that wait for limiter
 	limiter    *rate.Limiter
-	unreported bool      // KeyPlan.Subscribed does not know subscribed yet
+	unreported bool      // the KeyPlan may not know subscribed
 	earlyPoll  time.Time // of the last poll that did not wait for its turn
 	polled     []string  // the keys in a poll's URL; the borrower leaves them alone
 
@@ -91,6 +91,7 @@ func (p *pull) readPlan(ctx context.Context) error {
 		}
 	}
 	k.wanted, k.retained, k.current = slices.Sorted(slices.Values(wanted)), retained, current
+	k.unreported = true // the plan may have released a key and taken it anew, and then knows nothing of it
 	return nil
 }
 

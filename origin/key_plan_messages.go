@@ -115,8 +115,15 @@ func (p *pull) sendQueued(connection context.Context) error {
 }
 
 func (p *pull) reportSubscribed() {
-	if p.keys.unreported {
-		p.keys.unreported = false
-		p.source.KeyPlan.Subscribed(slices.Collect(maps.Keys(p.keys.subscribed)))
+	k, plan := &p.keys, p.source.KeyPlan
+	if !k.unreported {
+		return
+	}
+	k.unreported = false
+	plan.Subscribed(slices.Collect(maps.Keys(k.subscribed)))
+	for key, hasValue := range k.subscribed {
+		if hasValue {
+			plan.HasValue(key, true)
+		}
 	}
 }

@@ -28,6 +28,7 @@ type keyStage struct {
 	outdate func()
 	sent    []string // messages and URLs
 	values  map[string]sse.Event
+	known   map[string]bool // the keys that the plan knows as subscribed, and whether each has a value
 	down    error
 	outage  error // what the provider answers to requests; errHangs = nothing
 }
@@ -60,8 +61,6 @@ func (s *keyStage) Keys(context.Context) (subscribe, keep []string, current cont
 	return subscribe, nil, current, nil
 }
 func (*keyStage) Covers(key string) bool           { return key != "foreign" }
-func (*keyStage) Subscribed([]string)              {}
-func (*keyStage) HasValue(string, bool)            {}
 func (*keyStage) EarlyPollInterval() time.Duration { return 750 * time.Millisecond }
 func (*keyStage) Messages(keys, _ []string, subscribe bool) (texts []string) {
 	for _, key := range keys {
@@ -69,6 +68,18 @@ func (*keyStage) Messages(keys, _ []string, subscribe bool) (texts []string) {
 	}
 	return texts
 }
+
+func (s *keyStage) Subscribed(keys []string) {
+	s.locked(func() {
+		known := map[string]bool{}
+		for _, key := range keys {
+			known[key] = s.known[key]
+		}
+		s.known = known
+	})
+}
+
+func (s *keyStage) HasValue(key string, has bool) { s.locked(func() { s.known[key] = has }) }
 
 func (*keyStage) Capabilities() Capabilities                            { return Capabilities{} }
 func (s *keyStage) Dial(ctx context.Context, _ Request) (Reader, error) { return s, s.answer(ctx) }
@@ -179,6 +190,7 @@ func withKeyStage(t *testing.T, poll time.Duration, tell func(s *keyStage)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &keyStage{t: t, messages: make(chan sse.Event), outdate: func() {}, down: errUnconnected}
 		s.values = map[string]sse.Event{"LEFT": {Key: "LEFT"}}
+		s.known = map[string]bool{}
 		s.plan()
 		source := &Source{Topic: "t", KeyPlan: s, Transport: s, Sink: s, Store: s, EventTimeout: time.Minute}
 		s.source = source
@@ -335,4 +347,27 @@ func TestSubscriptionsDoNotWaitForAFetch(t *testing.T) {
 		s.quote("B") // it is read after the fetch, whose item is late
 		s.expect(0, "", "B", true)
 	})
+}
+
+// A plan forgets what it knew of a released key. If the key is back before the pull has looked, the
+// provider gets no message, but the plan must learn again that the key is subscribed and has a value.
+func TestPlanLearnsAgainOfAKeyThatWasBrieflyReleased(t *testing.T) {
+	for _, poll := range []time.Duration{0, 20 * time.Second} {
+		withKeyStage(t, poll, func(s *keyStage) {
+			s.plan("A")
+			synctest.Wait()
+			if poll == 0 {
+				s.quote("A")
+			}
+			synctest.Wait()
+			s.locked(func() { delete(s.known, "A") })
+			s.plan("A")
+			time.Sleep(poll + time.Second)
+			s.locked(func() {
+				if hasValue, isSubscribed := s.known["A"]; !hasValue {
+					s.t.Errorf("poll %v: for the plan, the key has no value; subscribed: %v", poll, isSubscribed)
+				}
+			})
+		})
+	}
 }
