@@ -95,10 +95,11 @@ func (m *monitor) handled(heard bool, catchUp time.Duration) {
 
 func (m *monitor) fetching(late bool) {
 	m.update(func(h *health, _ time.Time) {
-		if late && !h.link.behind && h.down == nil && m.source.mayExplain("behind", "", explainEvery) {
-			m.log.Warn("feed fell behind", "error", behindError{})
-		}
+		wasUp := h.down == nil
 		h.fetching(late)
+		if wasUp && h.down != nil && m.source.mayExplain("behind", "", explainEvery) {
+			m.log.Warn("feed fell behind", "error", h.down)
+		}
 	})
 }
 
