@@ -2,6 +2,7 @@ package relay
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -336,5 +337,24 @@ func TestSegmentIsAborted(t *testing.T) {
 		if err == nil || name == "http1.0" && !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%s: %q ends with %v", name, text, err)
 		}
+	}
+}
+
+// A server that embeds the relay may end its requests' contexts when it stops, and still complete
+// their responses.
+func TestSegmentIsAbortedWithItsRequest(t *testing.T) {
+	r := newTestRelay(t, Config{})
+	for _, options := range []string{"", "&keys=k"} {
+		serving, stop := context.WithCancel(t.Context())
+		server := httptest.NewUnstartedServer(r.Handler())
+		server.Config.BaseContext = func(net.Listener) context.Context { return serving }
+		server.Start()
+		server.Client().Transport.(*http.Transport).DisableCompression = true // gzip would lack its trailer
+		body := protocol{"handler", server.URL, server.Client()}.stream(t, "/events/t?segment=60s"+options)
+		stop()
+		if text, err := io.ReadAll(body); err == nil && !regularEnd.Match(text) {
+			t.Errorf("segment=60s%s: %q looks complete", options, text)
+		}
+		server.Close()
 	}
 }

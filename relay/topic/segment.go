@@ -245,4 +245,4 @@ func (s *Stream) WantsAbort() bool {
 }
 
 // WantsAbort is the same as for a Stream.
-func (s *Subscriber) WantsAbort() bool { return s.ending() != notEnding && s.stream.WantsAbort() }
+func (s *Subscriber) WantsAbort() bool { return s.stream != nil && s.stream.WantsAbort() }

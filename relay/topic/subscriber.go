@@ -171,13 +171,6 @@ func (s *Subscriber) Heartbeat(max int) []byte {
 	return heartbeat
 }
 
-func (s *Subscriber) ending() Ending {
-	if s.stream == nil {
-		return notEnding
-	}
-	return s.stream.ending
-}
-
 // WantsReconnect is the same as for a Stream.
 func (s *Subscriber) WantsReconnect() bool { return s.stream != nil && s.stream.WantsReconnect() }
 

@@ -290,3 +290,10 @@ func BenchmarkGzipSubscriberNext(b *testing.B) {
 	b.StopTimer()
 	s.Close(nil)
 }
+
+func (s *Subscriber) ending() Ending {
+	if s.stream == nil {
+		return notEnding
+	}
+	return s.stream.ending
+}
