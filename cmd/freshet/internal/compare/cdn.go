@@ -23,8 +23,9 @@ import (
 )
 
 const (
-	cdnSegment = 2 * time.Second
-	cdnRate    = 5 // events per second
+	cdnSegment     = 2 * time.Second
+	cdnLongSegment = 10 * time.Second // as in the guide
+	cdnRate        = 5                // events per second
 )
 
 var cdnSetup = setup{cluster: true, settings: []string{"listen.health=true", "listen.proxies=127.0.0.1"}}
@@ -37,23 +38,27 @@ func cdn(t *trial) {
 	if t.check(err); err != nil {
 		return
 	}
-	viaCache := fmt.Sprint("http://", cache, topicPath(0), "?segment=", cdnSegment)
+	viaCache := func(segment time.Duration) string {
+		return fmt.Sprint("http://", cache, topicPath(0), "?segment=", segment)
+	}
 	p := newPublisher(t.ctx, t.server.plain, 1, t.check)
 
 	var cpu [2]float64
 	for i, viewers := range []int{few, many} {
 		var requests float64
-		cpu[i], requests = t.keepArriving(p, viaCache, viewers)
+		cpu[i], requests = t.keepArriving(p, viaCache(cdnSegment), viewers)
 		label := fmt.Sprintf("Behind Varnish: relay requests per segment while %s viewers arrive", commas(viewers))
 		t.record(metric{label: label, maxValue: 3, detail: true}, requests)
 	}
 	label := fmt.Sprintf("Behind Varnish: relays' CPU with %s viewers relative to %s", commas(many), commas(few))
 	t.record(metric{label: label, unit: "x", maxValue: 1.2, detail: true}, cpu[1]/cpu[0])
 
-	direct := t.latencyAt(p, "http://"+relay+topicPath(0), timed)
-	cached := t.latencyAt(p, viaCache, timed)
-	label = fmt.Sprintf("Behind Varnish: p99 latency of %s viewers above that of direct delivery", commas(timed))
-	t.record(metric{label: label, unit: "ms", maxValue: 100, detail: true}, cached-direct)
+	direct := t.latencyAt(p, "http://"+relay+topicPath(0), timed, cdnSegment)
+	for _, segment := range []time.Duration{cdnSegment, cdnLongSegment} {
+		cached := t.latencyAt(p, viaCache(segment), timed, segment)
+		label = fmt.Sprintf("Behind Varnish: p99 latency of %s viewers above that of direct delivery, segment=%v", commas(timed), segment)
+		t.record(metric{label: label, unit: "ms", maxValue: 100, detail: true}, cached-direct)
+	}
 }
 
 // startVarnish returns the address of a cache that lasts as long as the trial's server.
@@ -88,17 +93,17 @@ func findInRepository(path string) (string, error) {
 	return "", errors.Join(err, fmt.Errorf("%s was not found: run this in the repository", path))
 }
 
-// cdnWindow returns for how long a phase is measured: whole segments, and longer than other trials,
+// cdnSegments returns for how many segments a phase is measured. That is longer than other trials,
 // since the relays do little.
-func (t *trial) cdnWindow() (segments int, length time.Duration) {
-	segments = int(math.Ceil(3 * t.duration.Seconds() / cdnSegment.Seconds()))
-	return segments, time.Duration(segments) * cdnSegment
+func (t *trial) cdnSegments() int {
+	return int(math.Ceil(3 * t.duration.Seconds() / cdnSegment.Seconds()))
 }
 
 // keepArriving has viewers arrive evenly during the window. It returns the relays' CPU time in that,
 // and their requests per segment.
 func (t *trial) keepArriving(p *publisher, url string, viewers int) (cpu, requests float64) {
-	segments, window := t.cdnWindow()
+	segments := t.cdnSegments()
+	window := time.Duration(segments) * cdnSegment
 	g := t.newGallery(url)
 	time.Sleep(time.Until(time.Now().Truncate(cdnSegment).Add(cdnSegment + cdnSegment/4))) // the segments of earlier viewers are over
 	before := t.relayRequests()
@@ -119,15 +124,14 @@ func (t *trial) keepArriving(p *publisher, url string, viewers int) (cpu, reques
 }
 
 // latencyAt returns the p99 latency of viewers who are all there, in milliseconds.
-func (t *trial) latencyAt(p *publisher, url string, viewers int) float64 {
+func (t *trial) latencyAt(p *publisher, url string, viewers int, segment time.Duration) float64 {
 	g := t.newGallery(url)
 	for range viewers {
 		g.add()
 	}
 	g.catchUp(p)
 	g.takeDeliveries()
-	_, window := t.cdnWindow()
-	t.publishFor(p, window)
+	t.publishFor(p, time.Duration(t.cdnSegments())*segment)
 	g.finish(p)
 	return p99(g.takeDeliveries())
 }
