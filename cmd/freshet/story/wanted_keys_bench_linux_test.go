@@ -160,7 +160,7 @@ func BenchmarkDemandAtRest(b *testing.B) {
 		}
 		joined = viewersOfEach
 		p.awaitAllSymbols()
-		time.Sleep(3 * time.Second)
+		time.Sleep(15 * time.Second) // the counts of the joins have been reported
 		before, began := s.net.Total(), time.Now()
 		time.Sleep(10 * time.Second)
 		after := s.net.Total()
