@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"regexp"
 	"strings"
 	"testing"
@@ -293,8 +294,11 @@ func scenario(t *rapid.T) {
 func TestWhatGoDecodesIsTheIdentityStream(t *testing.T) { rapid.Check(t, scenario) }
 
 func FuzzStream(f *testing.F) {
-	f.Add([]byte("a few bytes to choose by, so that there is something to begin with"))
-	f.Add(bytes.Repeat([]byte{3, 1, 4, 1, 5, 9, 2, 6}, 400))
+	for seed := range byte(2) {
+		choices := make([]byte, 64<<10) // a scenario that runs out of them is skipped
+		_, _ = rand.NewChaCha8([32]byte{seed}).Read(choices)
+		f.Add(choices)
+	}
 	f.Fuzz(rapid.MakeFuzz(scenario))
 }
 
