@@ -162,7 +162,8 @@ func (s *Step) notSentBy(sender string) string {
 
 // isFresh reports whether the step has a value that needs no explanation.
 func (s *Step) isFresh() bool {
-	return s.Value != nil && !s.Value.IsRemoval && s.Value.Age < freshFor && !s.has(MarkGap)
+	hasValue := s.Value != nil && !s.Value.IsRemoval
+	return hasValue && s.Value.Age < freshFor && !s.has(MarkGap)
 }
 
 func (s *Step) noFault() Cause {

@@ -38,7 +38,8 @@ func feedCause(s *Step, f *Feed, complete bool) Cause {
 	}
 	miss, weakMiss := f.newestMiss(s), f.weakMiss(s)
 	// A feed whose messages no longer yield events can be down for that reason.
-	if f.Status != "up" && (miss == nil || miss.Age > f.DownFor || miss.Reason == reasonFailure) {
+	missExplainsOutage := miss != nil && miss.Age <= f.DownFor && miss.Reason != reasonFailure
+	if f.Status != "up" && !missExplainsOutage {
 		return causef(FeedDown, "The feed %s has not been working for %v: %s", f.Name, f.DownFor, cmp.Or(f.Error, "it is still connecting."))
 	}
 	if f.Status == "up" && f.Lag >= noticeableLag {
@@ -120,7 +121,10 @@ func (f *Feed) newestMiss(s *Step) (found *Message) {
 
 // followsValue allows for a value's commit being later than the messages that arrived with it.
 func (f *Feed) followsValue(s *Step, m *Message) bool {
-	return s.Value == nil || m.Age < s.Value.Age || f.LastItem != nil && m.Age < s.Value.Age+noticeableLag
+	if s.Value == nil || m.Age < s.Value.Age {
+		return true
+	}
+	return f.LastItem != nil && m.Age < s.Value.Age+noticeableLag
 }
 
 // isRoutine reports whether such messages were left out while the key was still updated, as heartbeats are.

@@ -28,7 +28,8 @@ func viewCause(s *Step, further []Step, complete bool) Cause {
 	}
 	// The output's value must have come from somewhere, so a source that lacks the key is the wrong guess.
 	blamesSender := behind.Code == Provider || behind.Code == Publisher || behind.Code == NoDemand
-	if v.IsAssumed && blamesSender && s.Value != nil && source.Value == nil {
+	onlyOutputHasKey := s.Value != nil && source.Value == nil
+	if v.IsAssumed && blamesSender && onlyOutputHasKey {
 		return causef(Unknown, "None of the events of %s that were tried yields %s in the view %s. Trace the key that it is made from in %s.",
 			v.Source, s.subject(), v.Name, v.Source)
 	}

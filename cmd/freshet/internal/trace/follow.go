@@ -29,12 +29,14 @@ func Follow(ctx context.Context, q Query, ask Ask) Trace {
 		t.Steps = append(t.Steps, step)
 		// Continue at the view's source.
 		view := step.View
-		if view == nil || view.Source == "" || len(t.Steps) == maxSteps || ctx.Err() != nil {
+		hasSource := view != nil && view.Source != ""
+		if !hasSource || len(t.Steps) == maxSteps || ctx.Err() != nil {
 			break
 		}
 		word := cmp.Or(q.Key, q.Word)
 		q = Query{Topic: view.Source, Key: view.SourceKey}
-		if q.Key == "" && (view.Input == nil || view.Input.IsCut || Mentions(view.Input.Data, word)) {
+		inputIsUnknown := view.Input == nil || view.Input.IsCut
+		if q.Key == "" && (inputIsUnknown || Mentions(view.Input.Data, word)) {
 			q.Word = word
 		}
 	}
@@ -47,7 +49,9 @@ func Follow(ctx context.Context, q Query, ask Ask) Trace {
 // IsOfNothing reports whether all relays agree that the topic does not exist, and that nothing writes to it.
 func (t *Trace) IsOfNothing() bool {
 	s := &t.Steps[0]
-	return s.Relay == "" && !s.IsMirror && s.View == nil && len(s.Feeds) == 0 && len(t.Missing) == 0
+	hasCopy := s.Relay != "" || s.IsMirror
+	hasWriter := s.View != nil || len(s.Feeds) > 0
+	return !hasCopy && !hasWriter && len(t.Missing) == 0
 }
 
 // stepOf merges the findings of all relays.

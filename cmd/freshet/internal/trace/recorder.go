@@ -145,7 +145,8 @@ func (r *Recorder) Record(topic string, m *sse.Event, outputs []origin.Output) {
 
 // isItem reports whether an output is an item, or was one until it was dropped.
 func isItem(o *origin.Output) bool {
-	return o.Kind == origin.OutputItem && !o.Event.Control() || o.Err != nil && o.Event.Key != ""
+	wasItem := o.Err != nil && o.Event.Key != ""
+	return wasItem || o.Kind == origin.OutputItem && !o.Event.Control()
 }
 
 // pageFor returns the newer page, with room for so many bytes.
