@@ -59,7 +59,9 @@ func (q *Query) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// A Topic is one row of the list.
+// A Topic is one row of the list. Events, Keys and Bytes are what it retains, and Viewers counts its open
+// streams at all relays. Rule is the match of its retention rule; "" = the defaults apply. The JSON
+// fields are released: they keep their names and meanings.
 type Topic struct {
 	Topic   string   `json:"topic"`
 	Owner   string   `json:"owner,omitempty"` // "" = the owner has not responded, or there is no cluster

@@ -4,7 +4,7 @@
 //	Step 0          Step 1
 //
 // For each step, [Follow] asks all relays for their [Findings]: the owner has the value, the owner of a
-// view's source has the view's progress, and the relay that pulls a feed has its health and its [Recorder].
+// view's source has the view's progress, and the relay that reads a feed has its health and its [Recorder].
 // Nothing is opened, held or wanted on the way. causeOf reads the steps, and has no I/O.
 //
 // A Recorder holds 256 to 512 KiB of the messages that gave no item or lost one, and as much of the others.
@@ -85,7 +85,8 @@ func (q *Query) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// A Trace is the answer to a Query.
+// A Trace is the answer to a Query, and the response of GET /trace. Its JSON fields, and those of the
+// types in it, are released: they keep their names and meanings.
 type Trace struct {
 	Steps   []Step   `json:"steps"` // the topic that was asked for, then each one's source
 	Cause   Cause    `json:"cause"`
@@ -132,7 +133,7 @@ const (
 	MarkEnded      Mark = "ended"
 )
 
-// A Value is a key's newest event.
+// A Value is a key's newest event. Data is cut after 2,000 bytes, and IsCut then says so.
 type Value struct {
 	Data      string    `json:"data"`
 	IsCut     bool      `json:"truncated,omitempty"`
@@ -163,7 +164,7 @@ type View struct {
 // A Feed is a feed that may write to the topic.
 type Feed struct {
 	Name       string  `json:"name"`
-	Relay      string  `json:"relay,omitempty"` // "" = no relay that responded pulls it
+	Relay      string  `json:"relay,omitempty"` // "" = no relay that responded reads it
 	IsTemplate bool    `json:"template,omitempty"`
 	IsShared   bool    `json:"prefix,omitempty"` // it has the topic only as one of a prefix
 	Poll       Seconds `json:"poll_seconds,omitempty"`
@@ -172,7 +173,7 @@ type Feed struct {
 	DownFor   Seconds  `json:"down_seconds,omitempty"`
 	Error     string   `json:"error,omitempty"` // why it is not up
 	Lag       Seconds  `json:"lag_seconds"`
-	SilentFor *Seconds `json:"silent_seconds,omitempty"` // since its last event in any topic, or since it is pulled
+	SilentFor *Seconds `json:"silent_seconds,omitempty"` // since its last event in any topic, or since this relay reads it
 	Demand    Demand   `json:"demand,omitempty"`
 	Recording
 }
@@ -197,7 +198,7 @@ type Recording struct {
 	KeptAll *Seconds `json:"kept_all_seconds,omitempty"`
 
 	LastItem *Seconds  `json:"last_item_seconds,omitempty"` // the age of the newest item for the key
-	Misses   []Message `json:"misses,omitempty"`            // mention the key and gave no item for it; newest first
+	Misses   []Message `json:"misses,omitempty"`            // mention the key and gave no item for it; the newest five, newest first
 	Latest   *Message  `json:"latest,omitempty"`            // the newest message, if it gave no item and is no miss
 }
 
