@@ -35,6 +35,8 @@
 // A relay that starts is ready when every topic in the cluster has its owner and its standby (node_ready.go). So nothing is lost if an
 // operator waits for that before he stops the next relay.
 //
+// Relays compare their settings by exchanging hashes of them, never the values.
+//
 // Clocks may differ. A link corrects the times in messages when it reads them, so that a wrong clock does not make old events new.
 //
 // Strangers may reach the ports of gossip and links. A guard on each limits the connections whose peers have not proved that they have
