@@ -14,6 +14,9 @@ import (
 // After a restore, a feed's topics end with a gap, since events may have followed the backup. The cursor is as old as
 // the topics. If the origin proves that it continues exactly there, nothing is lost. The feed then publishes the
 // stored values again, ahead of the replay, which clears their marks at every relay, mirror and client.
+//
+// The origin proves it by the next counting id, or by an equal Last-Event-ID in its response. Marks clear only key by
+// key for templates, for topics with a snapshot, and in a cluster for feeds with a mapping or a prefix.
 
 // restatedAtOnce is how many values go into one commit.
 const restatedAtOnce = 256
