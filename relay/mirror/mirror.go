@@ -15,6 +15,11 @@
 // no pulses, the mirror sends its own, which show only that it is connected. With pulses turned
 // off, it neither asks for them nor sends any.
 //
+// While an upstream reports a topic's source as down, the mirror tries another upstream every 10 s,
+// unless a rule's event_timeout is the cause. The cluster's commit times decide topics.age, and where a
+// topic's first viewer begins, so the mirror's clock must agree with the cluster's. A topic whose state
+// does not fit in memory is refused with a 503 that names limits.memory.
+//
 // Of a log larger than half of the memory, a replica copies the state and the newest events. A state
 // that has lost keys to eviction is copied again once there is room (memory.go). A viewer that has the
 // partial state gets the missing keys only when they change, or with its next initial state.
