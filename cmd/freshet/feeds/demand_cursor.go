@@ -23,6 +23,8 @@ import (
 //
 // Records have no fence. Each names the event that it follows, and counts only while the topic's log has all
 // events after that one. So a late record, or one of a former topic with this name, cannot hide a loss.
+// The successor's viewers therefore get a gap, even if the origin replays, when a snapshot or a gap has come since
+// the last record, or when the topic has evicted events after it.
 
 const (
 	topicRecordPrefix = "key: " + topicRecordKey + "\ndata: "
