@@ -13,6 +13,7 @@
 // of the list. So a slow reader gets the latest number of each topic, and needs no memory for those between.
 //
 // [Keys] has such a watch for the keys of a [Scope], while that has a [KeyReader]: a publisher, or a feed.
+// A topic's keys are counted only then, and for a minute afterwards.
 //
 //	streams, pages ─┐                                     ┌▶ totals ─▶ readers
 //	                ├▶ interest.Table ─▶ Keys.Answer ─────┤

@@ -55,6 +55,11 @@
 // a selection of the log's events can use none of its compressed ones. It has a [Detached] stream, whose stored
 // blocks add 10 bytes to each write. A snapshot always has a window of 32 KiB; package topic says when one is shared.
 //
+// A state below 1 KiB, or one that follows a gap in an open stream, is not compressed. Nor is one that would keep its
+// client waiting for two seconds, or for which the states' half of the memory has no room. A stream with a pace or
+// deltas has Content-Encoding: gzip only if it starts with a compressed state. A replay waits 30 ms for its events to
+// be compressed, and gets the rest in stored blocks.
+//
 // # The end
 //
 // A gzip stream ends with a CRC-32 and the length of all its text. They are not updated for each event; see

@@ -18,7 +18,8 @@ import (
 //	the log grows ─▶ follow: copy each key's value ─▶ beat: a delta for each changed key ─▶ selection
 //
 // It keeps copies, because the ring may evict a key's value before the next one comes. It works in
-// the pace's goroutines, never on an event loop, and only while it has readers.
+// the pace's goroutines, never on an event loop, and only while it has readers. A viewer with deltas takes
+// about 90 bytes more for each topic.
 //
 // The copies may take half of the budget. With a pace that conflates, a reader gets a whole value if it
 // has fallen behind, or has joined between two changes of the key in one beat; see clientBases.

@@ -2,10 +2,14 @@
 // broadcasts what it reads. A new tab gets the leader's backlog. A tab that is at another id reads
 // its own stream until the two meet.
 //
-// The ids of streams with different grants differ, so such tabs never meet.
+// The ids of streams with different grants differ, so such tabs never meet. Cookies may have changed since
+// the leader connected, so a new tab without a token takes the backlog only if a HEAD request shows that
+// the topics are public. A new tab also reads its own stream first if the leader's renewed token may be
+// for another plan.
 //
 // A browser may throttle a hidden tab, or suspend it without an event and leave it the lock. So a visible
-// tab takes the lock from a hidden leader, and from any that does not answer within a second.
+// tab takes the lock from a hidden leader, and from any that does not answer within a second. Hidden tabs
+// replace a hung leader within eight seconds, or as their browser throttles them.
 
 import { parseOrKeep } from "./event.js";
 import { placeOf } from "./ids.js";
