@@ -36,4 +36,7 @@
 //     REFUSED_STREAM, or 503 over HTTP/3. One counts as about 3 KiB over HTTP/2, plus 128 KiB if it has a body, and
 //     9 KiB over HTTP/3. With 8 GiB, one client can open about 35,000 HTTP/2 streams in the same instant.
 //   - 262,144 HTTP/2 responses may be unread by their clients. More are reset.
+//
+// Beyond the first 2 KiB of each filter, one client's filters may take its quota of limits.memory or of 64 MiB,
+// whichever is more. That is 25.6 MiB by default.
 package relay

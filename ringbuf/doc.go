@@ -29,6 +29,8 @@
 // ([Ring.Changes]). It stays when the ring evicts the event. A state that has lost keys says so
 // ([Ring.Partial]). An index by key serves readers of a few keys ([Ring.Select]).
 //
+// The state also remembers as many removals as it may have keys, in an additional eighth of the ring's bytes.
+//
 // Rings that share a memory limit are ranked in an [EvictionQueue], which says what each loses next.
 //
 // The package starts no goroutine and reads no clock. Methods that change the ring lock a mutex, and

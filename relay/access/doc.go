@@ -13,6 +13,10 @@
 // A [Grant] is a token, or an answer of the application, that allows streams. They share it, and events cost nothing. A Grant
 // says when it ends; then the owner of the streams ends them.
 //
+// A token file is UTF-8 or UTF-16. A line of several words fails the start; a running relay logs and skips it. An empty
+// file is valid, and logs a warning. Unusable keys of a JWKS are logged and skipped. In a token's grants, an empty or
+// null key is ignored.
+//
 // The limits in [Host] bound the memory that clients can use. Only tokens that a known key has signed, and answers of the
 // application, are remembered.
 //

@@ -26,7 +26,7 @@ export interface Options {
 
   /**
    * With from: "state", receives only what has changed in each key's value. Listeners and state()
-   * get whole values all the same.
+   * get full values all the same.
    */
   delta?: boolean;
 
@@ -49,7 +49,7 @@ export interface Options {
    */
   login?: () => unknown;
 
-  /** Sends cookies to a relay on another origin, which must list the page's origin in cors.origins. */
+  /** Sends cookies to a relay on another web origin, which must list the page's in cors.origins. */
   withCredentials?: boolean;
 
   /**
@@ -65,7 +65,7 @@ export interface Options {
   segment?: "1s" | "2s" | "5s" | "10s" | "30s" | "60s";
 
   /**
-   * Whether to ask for the relay's pulses, without which a silent, slow or cached stream looks
+   * Whether to ask for the relay's pulses, without which a stalled, slow or cached stream looks
    * current. By default it does so while state() is maintained.
    */
   pulse?: boolean;
@@ -104,7 +104,7 @@ export interface Following {
 
   /**
    * Calls the listener for each event of this type; the default type is "message". The relay adds
-   * "freshet.state" (a snapshot follows and replaces what the page knows) and "freshet.end".
+   * "freshet.state" (the state follows and replaces what the page knows) and "freshet.end".
    */
   on<Data = any>(type: string, listener: (event: Event<Data>) => void): this;
 
@@ -142,7 +142,7 @@ export interface State<Data = any> extends ReadonlyMap<string, Event<Data>> {
   readonly partial: boolean;
   /** Values may be out of date: there is no stream or no recent pulse, or the topic's source is down. */
   readonly stale: boolean;
-  /** A snapshot, or the values of added keys, are still to come, so an absent key may yet appear. */
+  /** The initial state, or the values of added keys, are still to come, so an absent key may yet appear. */
   readonly loading?: boolean;
 }
 

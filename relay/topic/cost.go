@@ -8,7 +8,19 @@ import (
 )
 
 // A request may cost what its response is worth, plus a constant. The rest is charged to its
-// client's clients.Meter.
+// client's clients.Meter, which allows a burst of one second. These can cost more:
+//
+//   - a prefix that matches thousands of keys, few of them in the requested range, or any filter on a
+//     feed's snapshot;
+//   - a filter of hundreds of keys, and each change of a WebSocket's keys;
+//   - a pace with a long replay that conflates to little;
+//   - the first reader of a topic with deltas, for each pace;
+//   - a stream for which the initial state is compressed;
+//   - a resume of several topics whose event is no longer in the log;
+//   - a large JSON response that is not sent, as for a 304 or a HEAD.
+//
+// A client in debt gets a compressed state only if one is at hand. Its new costly requests wait, up to
+// 5 s or for a public segment 100 ms, and are then refused.
 //
 // Costs are estimated from counted steps, not measured: a clock would charge a client for the time
 // in which the relay was descheduled, and so throttle most when it helps least.

@@ -80,7 +80,7 @@ class TopicState extends UnmodifiableMapView<String, String> {
   /// Keys are missing: the relay has lost them, or a feed has no value for them.
   final bool partial;
 
-  /// A snapshot, or the values of added keys, are still to come.
+  /// The initial state, or the values of added keys, are still to come.
   final bool loading;
 }
 

@@ -6,7 +6,7 @@ public struct TopicState: Sequence, Sendable {
   public internal(set) var stale = true
   /// Keys are missing: the relay has lost them, or a feed has no value for them.
   public internal(set) var partial = false
-  /// A snapshot, or the values of added keys, are still to come.
+  /// The initial state, or the values of added keys, are still to come.
   public internal(set) var loading = true
 
   // By bytes: as strings, two Unicode spellings of a key would be equal. To the relay they are not.

@@ -62,7 +62,7 @@ public final class Following implements Closeable {
     /** Keys are missing: the relay has lost them, or a feed has no value for them. */
     public final boolean partial;
 
-    /** A snapshot, or the values of added keys, are still to come. */
+    /** The initial state, or the values of added keys, are still to come. */
     public final boolean loading;
 
     private final Map<String, String> data;
