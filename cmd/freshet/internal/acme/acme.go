@@ -128,7 +128,9 @@ func (c *Client) Certificates() (all []*tls.Certificate) {
 	return all
 }
 
-// Run keeps the certificates current until ctx ends.
+// Run keeps the certificates current until ctx ends. It retries a failed order after firstRetry,
+// doubling up to maxRetry, or after the CA's Retry-After, up to maxRetryAfter. autocert retries a failed
+// renewal every 30 to 60 minutes, and Run logs an error once the renewal is overdue.
 func (c *Client) Run(ctx context.Context) {
 	defer c.transport.CloseIdleConnections()
 	c.issuer.Client.HTTPClient = &http.Client{Transport: stoppable{ctx, problemReader{c}}, Timeout: time.Minute}
