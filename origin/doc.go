@@ -30,6 +30,19 @@
 //
 // A service gives each user a Token, with which the user can read private topics.
 //
+// # HTTP/3
+//
+// On a lossy network, HTTP/3 keeps one topic's lost packet from blocking the others. Give a Publisher or a Source a
+// client from github.com/quic-go/quic-go:
+//
+//	client := &http.Client{Transport: &http3.Transport{
+//		QUICConfig: &quic.Config{MaxIdleTimeout: 20 * time.Second, KeepAlivePeriod: 5 * time.Second},
+//	}}
+//	publisher := &origin.Publisher{Relays: []string{"https://relay.example:8443"}, Client: client, Token: token}
+//
+// Set MaxIdleTimeout, because UDP does not report a dead relay. A Publisher also detects one through AttemptTimeout,
+// and a Source through IdleTimeout.
+//
 // # Who owns what
 //
 // Source.Run, Source.Follow and Publisher.Publish use the caller's goroutine; with a KeyPlan or while a gap
