@@ -22,6 +22,7 @@
 //
 // Subscribing (socket_messages.go). Changes are gathered, and unsubscriptions go first. Keys that have had a value
 // are subscribed apart from those that never had one. Renewals take turns with other changes.
+// An unsubscription waits up to ReplyWait for the reply to its subscription, which can delay a renewal.
 //
 // Retrying (retry.go). A key that has no value some seconds after its subscription, or none since a gap, is
 // asked for again: the keys of its message are unsubscribed, and each half is subscribed. The backoff
