@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -59,13 +60,16 @@ func (p Process) Run(ctx context.Context) error {
 		log.Info("started", "version", Version())
 	}
 	n.replace = above.replaced
-	defer context.AfterFunc(ctx, func() { above.stopping(conf.DrainDelay + conf.Drain + stopMargin) })()
+	tellStopping := sync.OnceFunc(func() { above.stopping(conf.DrainDelay + conf.Drain + stopMargin) })
+	defer context.AfterFunc(ctx, tellStopping)()
 	if err := n.Run(ctx); err != nil {
 		return err
 	}
 	why := context.Cause(ctx)
 	if why == nil {
 		why = errors.New("a new process serves")
+	} else {
+		tellStopping() // an idle relay can stop before AfterFunc's goroutine has run
 	}
 	log.Info("stopped", "why", why)
 	return nil
