@@ -109,7 +109,7 @@ func describeTop(before, now node.Censuses) string {
 		topics = append(topics, fmt.Sprintf("%s\t%s\t%.1f", t.name, thousands(uint64(t.viewers)), t.events))
 	}
 	table("TOPIC\tVIEWERS\tEVENTS/S", topics)
-	table("FEED\tLAG\tPULLED BY", feedRows(pulled))
+	table("FEED\tLAG\tREAD BY", feedRows(pulled))
 
 	var slow []push.Slow
 	at := map[push.Slow]string{}

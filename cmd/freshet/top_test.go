@@ -41,7 +41,7 @@ c      0        0             0        2.4ms  1,500   ready
 TOPIC            VIEWERS  EVENTS/S
 scores/match-42  1,200    2.0
 
-FEED     LAG       PULLED BY
+FEED     LAG       READ BY
 tickers  12.3s     b
 live/    3 topics  b
 scores   0s        b

@@ -155,7 +155,7 @@ func (t *traceText) feed(f trace.Feed, complete bool) {
 	}
 	switch {
 	case f.Status == "" && complete:
-		t.row("status", "not pulled")
+		t.row("status", "no relay reads it")
 	case f.Status == "":
 		t.row("status", "unknown")
 	case f.Status == "up":
@@ -170,7 +170,7 @@ func (t *traceText) feed(f trace.Feed, complete bool) {
 		t.row("demand", "%s", f.Demand)
 	}
 	if f.SilentFor != nil {
-		t.row("silent for", "%v", *f.SilentFor)
+		t.row("quiet for", "%v", *f.SilentFor)
 	}
 	if f.LastItem != nil {
 		t.row("last item", "%v ago, for this key", *f.LastItem)

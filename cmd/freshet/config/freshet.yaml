@@ -209,7 +209,7 @@ mirror:                       # a read-only relay outside the cluster, which rea
   max_pulls: 10000            # maximum topics read concurrently
 
 heartbeat: 15s                # keep-alive interval of idle streams
-pulse: 3s                     # interval of pulses, the proof that a viewer is current: 1s to 15s;
+pulse: 3s                     # interval of pulses, which tell a viewer that it is current: 1s to 15s;
                               # 0s: off
 stall: 30s                    # disconnect a subscriber that accepts no data for this long
 drain: 30s                    # on SIGTERM, disconnect subscribers at 1,000 per second, or faster to
@@ -247,7 +247,7 @@ feeds: []
 #    headers:                           # sent to this scheme, host and port only, even after a redirect
 #      Authorization: Bearer ${ORIGIN_TOKEN}
 #    retry: 2s                          # initial reconnect backoff, unless the origin sends retry:
-#    idle_timeout: 45s                  # reconnect after this much silence
+#    idle_timeout: 45s                  # reconnect after this long without a byte
 #    max_event: 256KiB                  # a larger event is dropped, with a gap. Raise limits.event_bytes with it
 #    format: ""                         # sse, or json for a sequence of JSON values; unset: by the content type
 #    resume: ""                         # the query parameter for the last id; none: the origin never replays
@@ -267,7 +267,7 @@ feeds: []
 #    creds: ""                          # or a credentials file. ca, cert, key and retry are as above
 #  - template: https://origin.example/live/{name} # in the path or the query: {topic}, or {name}, the topic without the prefix
 #    prefix: live/                      # only for topics that begin with this; unset: all topics without another feed
-#    max_pulls: 1000                    # concurrent pulls per relay; those without subscribers are closed first
+#    max_pulls: 1000                    # topics that one relay reads at once; those without subscribers are closed first
 #    miss_for: 5s                       # negative cache: how long a missing topic is not requested again
 #    miss_rate: 50                      # sustained requests per second for missing topics
 #  - url: wss://provider.example/stocks

@@ -168,8 +168,8 @@ func TestTraceNamesCauses(t *testing.T) {
 	erase(t, hub.url+"/events/orders") // ends the view's work
 
 	mustHave(await("books", "BTC", trace.Withheld), "marks gap, partial", `withheld: {"s":"BTC","change":`)
-	mustHave(await("scores", `a&b "c"`, trace.Publisher), `value 1:0\u001b[2J`, "marks source down", "The publisher is silent")
-	mustHave(await("late/scores", `a&b "c"`, trace.ViewDelay), "value none", "Further back: The publisher is silent")
+	mustHave(await("scores", `a&b "c"`, trace.Publisher), `value 1:0\u001b[2J`, "marks source down", "The publisher is quiet")
+	mustHave(await("late/scores", `a&b "c"`, trace.ViewDelay), "value none", "Further back: The publisher is quiet")
 	mustHave(await("by/A", "us:AAPL", trace.Provider),
 		`topic by/A, key "us:AAPL"`, `topic copy/quotes, key "AAPL"`, `topic quotes, key "AAPL"`, "status up", `has not sent "AAPL"`)
 	out := await("by/M", "us:MSFT", trace.Transform)
@@ -255,7 +255,7 @@ func TestTraceOfDemand(t *testing.T) {
 	viewKeys(t, relay.URL("plain")+"/events/quotes", "", "A")
 	await("A", "demand subscribed")
 	viewKeys(t, relay.URL("plain")+"/events/quotes", "", "B")
-	await("B", "waits for a place")
+	await("B", "demand.max_keys is reached, and the key is waiting")
 	await("Z", "no viewer names it")
 	if symbols, _ := p.subscribed(); !slices.Equal(symbols, []string{"A", "S"}) {
 		t.Errorf("the provider sends %q", symbols)

@@ -131,7 +131,7 @@ func publisherCause(s *Step) Cause {
 	if *s.LastEvent < freshFor && !s.isSilent() {
 		return causef(Publisher, "%s The topic had another event %v ago.", s.notSentBy("publisher"), *s.LastEvent)
 	}
-	c := causef(Publisher, "The publisher is silent: %s has had no event for %v.", s.Topic, *s.LastEvent)
+	c := causef(Publisher, "The publisher is quiet: %s has had no event for %v.", s.Topic, *s.LastEvent)
 	if s.Value == nil && s.Key != "" {
 		c = c.and("The topic has no key %q.", s.Key)
 	}

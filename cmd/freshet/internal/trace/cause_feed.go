@@ -83,13 +83,13 @@ func feedCause(s *Step, f *Feed, complete bool) Cause {
 func notPulledCause(s *Step, f *Feed, complete bool) Cause {
 	switch {
 	case !complete:
-		return causef(Unknown, "No relay that responded pulls the feed %s.", f.Name)
+		return causef(Unknown, "No relay that responded reads the feed %s.", f.Name)
 	case !f.IsTemplate:
-		return causef(NotPulled, "No relay pulls the feed %s. Its origin has ended it, it is moving to another relay, or the relay in charge lacks it.", f.Name)
+		return causef(NotPulled, "No relay reads the feed %s. Its origin has ended it, it is moving to another relay, or the relay in charge lacks it.", f.Name)
 	case f.Error != "":
-		return causef(NotPulled, "The template feed %s does not pull %s. Its last attempt ended with: %s", f.Name, s.Topic, f.Error)
+		return causef(NotPulled, "The template feed %s does not read %s. Its last attempt ended with: %s", f.Name, s.Topic, f.Error)
 	}
-	return causef(NotPulled, "The template feed %s does not pull %s. It does so only while that topic has a viewer; views and traces do not count.", f.Name, s.Topic)
+	return causef(NotPulled, "The template feed %s does not read %s. It does so only while that topic has a viewer; views and traces do not count.", f.Name, s.Topic)
 }
 
 func demandCause(s *Step, f *Feed) (_ Cause, ok bool) {
@@ -97,12 +97,12 @@ func demandCause(s *Step, f *Feed) (_ Cause, ok bool) {
 	case DemandRefused:
 		return causef(NoDemand, "The feed %s does not subscribe to %q: demand.allow does not match it.", f.Name, s.Key), true
 	case DemandWaiting:
-		return causef(NoDemand, "The feed %s has not subscribed to %q: demand.max_keys is reached, and the key waits for a place.", f.Name, s.Key), true
+		return causef(NoDemand, "The feed %s has not subscribed to %q: demand.max_keys is reached, and the key is waiting.", f.Name, s.Key), true
 	case DemandUnwanted:
-		return causef(NoDemand, "The feed %s has not subscribed to %q: no viewer names it in keys, or only one that is beyond its share of demand.max_keys.",
+		return causef(NoDemand, "The feed %s has not subscribed to %q: no viewer names it in keys, or only one that is beyond its quota of demand.max_keys.",
 			f.Name, s.Key), true
 	case DemandPending:
-		return causef(NoDemand, "The feed %s has a place for %q, but has not asked the provider for it yet.", f.Name, s.Key), f.Status == "up"
+		return causef(NoDemand, "The feed %s has room for %q, but has not asked the provider for it yet.", f.Name, s.Key), f.Status == "up"
 	}
 	return Cause{}, false
 }

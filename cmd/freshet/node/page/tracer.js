@@ -101,7 +101,7 @@ function feedItem(feed, complete) {
     ["Status", feed.status || complete ? statusOf(feed) : "unknown"],
     ["Error", feed.error],
     ["Demand", feed.demand],
-    ["Silent for", feed.silent_seconds === undefined ? undefined : duration(feed.silent_seconds)],
+    ["Quiet for", feed.silent_seconds === undefined ? undefined : duration(feed.silent_seconds)],
     ["Last item", ago(feed.last_item_seconds, "for this key")],
     ...misses.map(miss => /** @type {Row} */ (["No item", message(miss)])),
     ["No item", hasNone ? `no such message mentions the key in the last ${duration(kept)}` : undefined],
@@ -111,7 +111,7 @@ function feedItem(feed, complete) {
 
 /** @param {Feed} feed */
 function statusOf({ status, lag_seconds: lag, down_seconds: down = 0 }) {
-  if (!status) return pill("not pulled", "warning");
+  if (!status) return pill("no relay reads it", "warning");
   if (status === "up") return element("span", pill("up", "good"), `lag ${duration(lag)}`);
   return element("span", pill(status, status === "down" ? "bad" : "warning"), `for ${duration(down)}`);
 }
