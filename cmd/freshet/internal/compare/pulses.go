@@ -17,7 +17,7 @@ import (
 	"freshet/cmd/freshet/internal/measure"
 )
 
-// In these scenarios all viewers ask for pulses. The release ignores that.
+// In these scenarios all viewers ask for pulses.
 var pulseScenarios = []scenario{
 	{name: "pulse-busy", run: pulseBusy, peer: releaseName},
 	{name: "pulse-idle", run: pulseIdle},
