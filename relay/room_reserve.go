@@ -12,6 +12,8 @@ import (
 )
 
 // roleOf judges a request that has found the relay full. It asks no key server and no application.
+// A mirror needs a valid JWT, or the address of a connected mirror that has one; otherwise it is refused
+// like a viewer. A publish with a wrong token gets its usual response, and its connection is closed.
 func (r *Relay) roleOf(req *http.Request) reserve.Role {
 	if !isEventsPath(req.URL.Path) {
 		if r.isHealthCheck(req) {

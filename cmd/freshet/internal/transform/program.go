@@ -5,11 +5,11 @@
 // A program has no access to the environment, files or further input. Its time, its outputs, its
 // $memory and what it allocates are bounded. Time and allocations are checked between instructions, so
 // one call of a built-in function can exceed them, and programs come only from the operator's
-// configuration.
+// configuration. For example, "x" * .n allocates up to 2 GiB, and .[$n] = 1 up to 8 GiB.
 //
 // A message may have 100,000 outputs with 64 MiB of data, and 1,000 fetches with URLs of 8 KiB. $memory
 // holds 4 MiB as JSON, and a cursor 4,096 bytes. A feed may send 1,000 messages at once, and then 100 a
-// second. Each error names its limit.
+// second. Inputs, outputs and $memory may be nested 64 levels deep. Each error names its limit.
 //
 // Goroutines may share a Program. A Runner belongs to one goroutine.
 package transform
