@@ -32,6 +32,9 @@ paths:
         - $ref: "#/components/parameters/pulse"
         - $ref: "#/components/parameters/log"
         - $ref: "#/components/parameters/partial"
+        - $ref: "#/components/parameters/catch_up"
+        - $ref: "#/components/parameters/move"
+        - $ref: "#/components/parameters/same_origin"
         - $ref: "#/components/parameters/heartbeat"
         - $ref: "#/components/parameters/charset"
         - $ref: "#/components/parameters/format"
@@ -99,6 +102,9 @@ paths:
         - $ref: "#/components/parameters/pulse"
         - $ref: "#/components/parameters/log"
         - $ref: "#/components/parameters/partial"
+        - $ref: "#/components/parameters/catch_up"
+        - $ref: "#/components/parameters/move"
+        - $ref: "#/components/parameters/same_origin"
         - $ref: "#/components/parameters/heartbeat"
         - $ref: "#/components/parameters/charset"
         - $ref: "#/components/parameters/format"
@@ -159,6 +165,9 @@ components:
     pulse: {name: pulse, in: query, schema: {type: boolean}, description: Send periodic proof that the stream is current.}
     log: {name: log, in: query, schema: {type: string}, description: "With pulse, the token of the log to which the last id belongs."}
     partial: {name: partial, in: query, schema: {type: array, items: {type: string}}, description: "With pulse, the topics whose state the client knows to be partial."}
+    catch_up: {name: catch_up, in: query, schema: {type: string, enum: [state]}, description: "With from=state, allow the state in place of a long replay."}
+    move: {name: move, in: query, schema: {type: boolean}, description: The client takes part in planned moves.}
+    same_origin: {name: same_origin, in: query, schema: {type: boolean}, description: "On a WebSocket, respond 403 instead of ignoring the page's cookies."}
     heartbeat: {name: heartbeat, in: query, schema: {type: boolean}, description: "On a WebSocket, send each heartbeat as a message too."}
     charset: {name: charset, in: query, schema: {type: string, enum: [utf-8]}, description: Name the charset in a stream's Content-Type.}
     format: {name: format, in: query, schema: {type: string, enum: [json]}, description: Respond with a finite page.}
