@@ -24,7 +24,7 @@ type exchange struct {
 const batch = "POST /events\nContent-Type: application/json"
 
 var exchanges = []exchange{
-	{200, "GET /events/b?from=state&delta=true&heartbeat=true&pulse=true&log=a-1&partial=b", ""},
+	{200, "GET /events/b?from=state&delta=true&heartbeat=true&pulse=true&log=a-1&partial=b&move=true&same_origin=true", ""},
 	{201, "POST /events/a?id=1&event=goal&key=k", "1"},
 	{200, "POST /events/a?id=1&event=goal&key=k", "1"},
 	{409, "POST /events/a?id=1", "2"},
