@@ -15,8 +15,9 @@ import (
 // the topics. If the origin proves that it continues exactly there, nothing is lost. The feed then publishes the
 // stored values again, ahead of the replay, which clears their marks at every relay, mirror and client.
 //
-// The origin proves it by the next counting id, or by an equal Last-Event-ID in its response. Marks clear only key by
-// key for templates, for topics with a snapshot, and in a cluster for feeds with a mapping or a prefix.
+// A replay counts as complete if it begins with the next consecutive id, or if the response echoes Last-Event-ID.
+// Marks clear only key by key for templates, for topics with a snapshot, and in a cluster for feeds with a mapping
+// or a prefix.
 
 // restatedAtOnce is how many values go into one commit.
 const restatedAtOnce = 256
