@@ -89,7 +89,7 @@ type topicPull struct {
 	ended  chan struct{} // closed when the pull has ended
 	cursor *topicCursor  // nil = the source needs none; owned by the goroutine of the pull
 
-	silence *silenceLog // nil = the source has no event_timeout
+	silence *topicSilence // nil = the source has no event_timeout
 }
 
 func (p *topicPull) hasEnded() bool {
@@ -398,21 +398,18 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	if sse.UsableID(at.Cursor) && p.source.ResumesFromEvents() {
 		d.node.SetOriginID(t.name, at.Cursor)
 	}
+	records := newCursorLog(d.cursors, t.name)
+	defer records.close()
 	if needsTopicCursors(p.source) {
-		p.cursor = newTopicCursor(d.cursors, d.logs, p.source.Name, t.name)
+		p.cursor = newTopicCursor(records, d.logs, p.source.Name, t.name)
 		at = p.cursor.load(p.ctx, open)
 		defer p.cursor.startRecording(p.ctx)()
 	}
 	pulled := scope{p.source.Name, t.name}
 	var downSince time.Time
-	if timeout := p.source.EventTimeout; timeout > 0 {
-		p.silence = newSilenceLog(d.cursors, t.name)
-		defer p.silence.close()
-		silence := d.passedSilence(p, pulled, open)
-		at.LastEvent = time.Now().Add(-silence)
-		if silence >= timeout { // the event's own time dates the outage
-			downSince = cmp.Or(d.lastEvent(t.name), at.LastEvent).Add(timeout)
-		}
+	if p.source.EventTimeout > 0 {
+		p.silence = &topicSilence{log: records}
+		at.LastEvent, downSince = d.timeoutStart(p, pulled, open)
 	}
 	if p.ctx.Err() != nil { // what was loaded may be incomplete
 		return 0

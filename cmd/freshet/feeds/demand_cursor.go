@@ -1,25 +1,19 @@
 package feeds
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"sync/atomic"
 	"time"
 
-	"freshet/cluster"
-	"freshet/cluster/agree"
 	"freshet/origin"
-	"freshet/origin/sse"
 	"freshet/relay/topic"
 	"freshet/ringbuf"
 )
 
 // Mapped events get the relay's ids, so the log of such a template's topic does not say where to resume. Its pull
 // records the cursor as a steady feed does: after the events up to there are committed, so that a successor may
-// ask for some again but skips none. The records go into the topic's cursor log, beside those of views. That log
-// keeps 16 entries, counts as a topic, and expires like the topic. Without an id from the origin it stays
-// empty, and only a pull that looks for a predecessor's record opens it.
+// ask for some again but skips none. The records go into the topic's cursorLog. Without an id from the origin
+// there are none, and only a pull that looks for a predecessor's record opens that log.
 //
 // Records have no fence. Each names the event that it follows, and counts only while the topic's log has all
 // events after that one. So a late record, or one of a former topic with this name, cannot hide a loss.
@@ -27,10 +21,9 @@ import (
 // the last record, or when the topic has evicted events after it.
 
 const (
-	topicRecordPrefix = "key: " + topicRecordKey + "\ndata: "
-	topicRecordKey    = "template"  // no view has this name
-	topicRecordPause  = time.Second // between two records of a topic, and the time for the last one
-	maxTopicCursor    = 8 << 10     // bytes; no request carries a longer one
+	topicRecordKey   = "template"  // no view has this name
+	topicRecordPause = time.Second // between two records of a topic, and the time for the last one
+	maxTopicCursor   = 8 << 10     // bytes; no request carries a longer one
 )
 
 // A topicRecord is the data of an entry in a topic's cursor log, as JSON.
@@ -41,21 +34,10 @@ type topicRecord struct {
 	Numbering string `json:"numbering,omitempty"`
 }
 
-func (r *topicRecord) body() []byte {
-	data, _ := json.Marshal(r) // it has only texts
-	return []byte(topicRecordPrefix + string(data) + "\n")
-}
+func (r *topicRecord) body() []byte { return encodeRecord(topicRecordKey, r) }
 
-func parseTopicRecord(body []byte) (r topicRecord, ok bool) {
-	data, ok := bytes.CutPrefix(body, []byte(topicRecordPrefix))
-	return r, ok && json.Unmarshal(data, &r) == nil
-}
-
-// A cursorNode is the part of the cluster that a topicCursor needs; *cluster.Node implements it.
-type cursorNode interface {
-	Hold(log string) *cluster.Hold
-	Inspect(ctx context.Context, log string) (agree.Inspection, error)
-	CommitBatch(ctx context.Context, batch []ringbuf.Submission)
+func parseTopicRecord(body []byte) (topicRecord, bool) {
+	return decodeRecord[topicRecord](topicRecordKey, body)
 }
 
 // needsTopicCursors reports whether a template's origin can resume, but not after the id of a published event.
@@ -74,10 +56,9 @@ func needsTopicCursors(source *origin.Source) bool {
 // A topicCursor loads and records the cursor for one pull of a topic. A nil one ignores what it is told.
 type topicCursor struct {
 	// Static after construction.
-	node        cursorNode
+	log         *cursorLog
 	topics      *topic.Set
 	feed, topic string
-	log         string
 	moved       chan struct{} // capacity 1
 
 	// Owned by the goroutine of the pull.
@@ -85,49 +66,35 @@ type topicCursor struct {
 	newest string // the id of the topic's newest event
 
 	pending atomic.Pointer[topicRecord] // nil = all is recorded
-	hold    *cluster.Hold               // of log; owned by load, and then by record
 }
 
-func newTopicCursor(node cursorNode, topics *topic.Set, feed, topic string) *topicCursor {
-	c := &topicCursor{
-		node: node, topics: topics, feed: feed, topic: topic,
-		log: agree.CursorLog + sse.LogName(topic), moved: make(chan struct{}, 1),
-	}
+func newTopicCursor(log *cursorLog, topics *topic.Set, feed, topic string) *topicCursor {
+	c := &topicCursor{log: log, topics: topics, feed: feed, topic: topic, moved: make(chan struct{}, 1)}
 	c.newest, _ = topics.Newest(topic)
 	return c
 }
 
 // load returns where an earlier pull has stopped, or zero. wasOpen says that the topic has had viewers since.
-func (c *topicCursor) load(ctx context.Context, wasOpen bool) origin.Bookmark {
+func (c *topicCursor) load(ctx context.Context, wasOpen bool) (from origin.Bookmark) {
 	if c.newest == "" && !wasOpen {
 		return origin.Bookmark{}
 	}
-	c.hold = c.node.Hold(c.log)
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
-	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
-		if from, isKnown := c.read(ctx, wasOpen); isKnown {
-			c.cursor = from.Cursor
-			return from
-		}
-		select {
-		case <-ctx.Done():
-			return origin.Bookmark{}
-		case <-time.After(pause):
-		}
-	}
+	retryUntil(ctx, func() (isKnown bool) {
+		from, isKnown = c.read(ctx, wasOpen)
+		return isKnown
+	})
+	c.cursor = from.Cursor
+	return from
 }
 
 // read is one attempt of load. isKnown is false while a log is still coming to this relay.
 func (c *topicCursor) read(ctx context.Context, wasOpen bool) (from origin.Bookmark, isKnown bool) {
-	cursors, err := c.node.Inspect(ctx, c.log)
-	if err != nil || cursors.Ring == nil {
-		return from, false
-	}
-	entry, _ := cursors.Ring.Newest(topicRecordKey)
-	r, ok := parseTopicRecord(entry.Body)
+	body, isKnown := c.log.newest(ctx, topicRecordKey)
+	r, ok := parseTopicRecord(body)
 	if !ok || r.Feed != c.feed || len(r.Cursor) == 0 {
-		return from, true
+		return from, isKnown
 	}
 	ring := c.topics.CompleteLog(c.topic)
 	if ring == nil {
@@ -202,7 +169,6 @@ func (c *topicCursor) startRecording(ctx context.Context) (stop func()) {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), topicRecordPause)
 		defer cancel()
 		c.record(last)
-		c.hold.Release()
 	}
 }
 
@@ -228,12 +194,7 @@ func (c *topicCursor) record(ctx context.Context) {
 	if r == nil {
 		return
 	}
-	if c.hold == nil { // or the log of a quiet topic would expire
-		c.hold = c.node.Hold(c.log)
-	}
-	batch := []ringbuf.Submission{{Log: c.log, Entry: ringbuf.Entry{Body: r.body()}}}
-	c.node.CommitBatch(ctx, batch)
-	if batch[0].Err != nil {
+	if err := c.log.commit(ctx, r.body()); err != nil {
 		c.wake()
 		return
 	}

@@ -1,6 +1,7 @@
 package feeds
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -32,6 +33,16 @@ func (d *demand) watchedFor(_ context.Context, topic string) (time.Duration, err
 		return 0, nil
 	}
 	return time.Since(since), nil
+}
+
+// timeoutStart returns the time from which a new pull's event_timeout counts. downSince is zero unless it has expired.
+func (d *demand) timeoutStart(p *topicPull, s scope, wasOpen bool) (start, downSince time.Time) {
+	silence, timeout := d.passedSilence(p, s, wasOpen), p.source.EventTimeout
+	start = time.Now().Add(-silence)
+	if silence >= timeout { // the event's own time dates the outage
+		downSince = cmp.Or(d.lastEvent(s.Pattern), start).Add(timeout)
+	}
+	return start, downSince
 }
 
 // passedSilence returns how much of event_timeout has passed for a new pull. wasOpen says that it continues another.
