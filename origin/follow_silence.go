@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// silenceSteps is into how many parts EventTimeout is divided for a silenceKeeper. A pull that ends without
-// warning loses up to one of them. A topic with shorter pauses causes no call at all.
+// A topic's silence is saved each time it has grown by EventTimeout / silenceSteps. So a crash loses at most
+// one step, and shorter pauses between events are never saved.
 const silenceSteps = 10
 
 // startSavingSilence tells a silenceKeeper how much of a topic's EventTimeout has passed. Call stop when the

@@ -9,9 +9,11 @@ import (
 // progress is where a successor continues.
 type progress struct {
 	origin.Bookmark
-	backlog bool          // see origin.Source.Backlog
-	silence time.Duration // what had passed of event_timeout when the last key was released; 0 unless LastEvent is zero
-	isOld   bool          // an older release has recorded it, so time without keys may have followed LastEvent
+	backlog bool // see origin.Source.Backlog
+	// silence is how much of event_timeout had passed when the last key was released. It replaces LastEvent
+	// while no keys are wanted, and is 0 otherwise.
+	silence time.Duration
+	isOld   bool // an older release has recorded it, so time without keys may have followed LastEvent
 }
 
 // advance returns the progress at a pull's next Bookmark, which has no LastEvent while no keys are wanted.

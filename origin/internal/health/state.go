@@ -123,13 +123,16 @@ type link struct {
 	opened    time.Time
 	upAt      time.Time // when it counts as working, unless something happens first
 	handled   time.Time // when messages were last handled
-	resumed   time.Time // when keys were wanted again after the event timeout; it then gets another one
 	worked    bool
 	progress  Progress
 	awaited   time.Duration // from the request to the response's header
 	busy      bool          // messages are being committed, and may have an event
 	suspicion error         // the provider's error, which no event has followed
 	suspected time.Time
+
+	// resumed is when keys were wanted again, if the event timeout had expired by then. The connection has
+	// a whole timeout from that moment to bring an event, before it is replaced.
+	resumed time.Time
 
 	behind     bool      // messages wait for fetches
 	caughtUpAt time.Time // when that ends, unless another fetch comes first
