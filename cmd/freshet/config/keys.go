@@ -67,7 +67,7 @@ func join(path, name string) string {
 // Keys lists all keys but those of a feed.
 func Keys() []string {
 	var names []string
-	for _, k := range keys(Default()) {
+	for _, k := range keys(&Config{}) {
 		names = append(names, k.path)
 	}
 	return names

@@ -78,7 +78,7 @@ var noBreakSpace = re(`(^[ -]*|[:,] *)\x{A0}|\x{A0}\s*(:|$)`)
 // in a later line, or reads other keys and values than the author sees.
 func (d *document) findNoBreakSpaces(source []byte) {
 	for i, line := range strings.Split(string(source), "\n") {
-		if noBreakSpace.MatchString(withoutText(line)) {
+		if strings.Contains(line, "\u00a0") && noBreakSpace.MatchString(withoutText(line)) {
 			d.noBreakSpaces = append(d.noBreakSpaces, Problem{
 				Where: d.name + ":" + strconv.Itoa(i+1),
 				Text:  "not YAML: a no-break space, as copied from a web page: use a plain space",
