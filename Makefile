@@ -98,6 +98,9 @@ run: build ## run the demo: three relays, live matches and tickers, and a page (
 SHARED_BUILD := tools test alltests deploytests golint clients $(BIN)/testreport
 $(SHARED_BUILD): export CGO_ENABLED := 0
 $(SHARED_BUILD) quickrace race: export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+# With their small heaps, the tests spend a quarter of their time collecting garbage. Not for "alltests": the relays
+# that it starts must run with their defaults.
+test quickrace golint: export GOGC := 400
 
 .PHONY: test
 test: $(BIN)/testreport ## run the quick tests, which need only Go
