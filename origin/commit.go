@@ -83,6 +83,11 @@ func (p *pull) flush(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if showsLife {
+		p.saver.noteNews()
+	} else {
+		defer p.saver.noteRepeats()
+	}
 	written := make([]written, len(groups))
 	concurrently(len(groups), func(i int) { written[i] = p.write(ctx, groups[i]) })
 	for i, g := range groups {

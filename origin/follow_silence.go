@@ -2,41 +2,79 @@ package origin
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
+
+	"freshet/origin/internal/steady"
 )
 
 // A topic's silence is saved each time it has grown by EventTimeout / silenceSteps. So a crash loses at most
 // one step, and shorter pauses between events are never saved.
 const silenceSteps = 10
 
-// startSavingSilence tells a silenceKeeper how much of a topic's EventTimeout has passed. Call stop when the
-// pull has ended.
+// A silenceSaver tells a silenceKeeper how much of a topic's EventTimeout has passed. A nil one ignores commits.
+type silenceSaver struct {
+	newsAt   atomic.Int64  // when the last commit of new events began, by steady.Now; 0 = none has
+	repeated chan struct{} // capacity 1; says that the Log's last event has become an echo or a refresh
+}
+
+// noteNews is called before the commit, since the Log has the events before the pull's health learns of them.
+func (s *silenceSaver) noteNews() {
+	if s != nil {
+		s.newsAt.Store(steady.Now())
+	}
+}
+
+// noteRepeats is called after the commit of events that do not end the silence.
+func (s *silenceSaver) noteRepeats() {
+	if s == nil {
+		return
+	}
+	select {
+	case s.repeated <- struct{}{}:
+	default:
+	}
+}
+
+// startSavingSilence gives the pull a silenceSaver, if it needs one. Call stop when the pull has ended.
 func (p *pull) startSavingSilence(ctx context.Context) (stop func()) {
 	keeper, timeout := p.source.optional.silence, p.source.EventTimeout
 	step := timeout / silenceSteps
 	if keeper == nil || step == 0 {
 		return func() {}
 	}
-	save := func(ctx context.Context, silence time.Duration) {
-		if silence >= step {
-			keeper.SaveSilence(ctx, p.topic, silence)
+	p.saver = &silenceSaver{repeated: make(chan struct{}, 1)}
+	silence := func() time.Duration {
+		passed := p.health.Silence()
+		if newsAt := p.saver.newsAt.Load(); newsAt != 0 {
+			passed = min(passed, time.Duration(steady.Now()-newsAt))
 		}
+		if passed < step {
+			return 0
+		}
+		return passed
 	}
+	upToTimeout := func() time.Duration { return min(silence(), timeout) } // a frozen topic causes no further writes
+
 	saving, cancel := context.WithCancel(ctx)
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
+		keeper.LoadSilence(saving, p.topic, p.health.InheritLate)
 		for {
 			untilNextStep := step - p.health.Silence()%step
-			if sleep(saving, max(untilNextStep, time.Second)) != nil {
+			select {
+			case <-saving.Done():
 				return
+			case <-p.saver.repeated:
+			case <-time.After(max(untilNextStep, time.Second)):
 			}
-			save(saving, min(p.health.Silence(), timeout)) // a frozen topic causes no further writes
+			keeper.SaveSilence(saving, p.topic, upToTimeout)
 		}
 	}()
 	return func() {
 		cancel()
 		<-over
-		save(context.WithoutCancel(ctx), p.health.Silence())
+		keeper.SaveSilence(context.WithoutCancel(ctx), p.topic, silence)
 	}
 }

@@ -58,11 +58,16 @@ type recordingSink interface {
 	Forget()
 }
 
-// A silenceKeeper is a Log that keeps the EventTimeout of a Template's topics for another Source.
+// A silenceKeeper is a Log that keeps the EventTimeout of a Template's topics for another Source. It takes
+// one call at a time for each topic, and must bound their time.
 type silenceKeeper interface {
-	// SaveSilence takes how long the topic has had viewers since its last event. It is called after each tenth
-	// of EventTimeout and at the end of a Follow, one call at a time for each topic. It must bound its own time.
-	SaveSilence(ctx context.Context, topic string, silence time.Duration)
+	// LoadSilence is called first, while the Follow connects. It passes to inherit what the Bookmark lacked.
+	// That returns false if an event has come meanwhile.
+	LoadSilence(ctx context.Context, topic string, inherit func(silence time.Duration) bool)
+	// SaveSilence is called after each tenth of EventTimeout, after the commit of an echo or a refresh, and at
+	// the end of a Follow. silence returns how long the topic has had viewers without news; 0 = less than a
+	// tenth. Its result holds for the last event that the Log had before silence was called.
+	SaveSilence(ctx context.Context, topic string, silence func() time.Duration)
 }
 
 type replicaStore interface {

@@ -25,7 +25,8 @@ type pull struct {
 	opened func() // is called for each connection; nil = nobody waits for the first
 
 	health *health.Monitor
-	caller *caller // see call
+	saver  *silenceSaver // nil = nobody keeps its silence
+	caller *caller       // see call
 
 	// owned by the goroutine in run
 	nextURL    int   // index of the URL in use, or to try next

@@ -408,7 +408,7 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	pulled := scope{p.source.Name, t.name}
 	var downSince time.Time
 	if p.source.EventTimeout > 0 {
-		p.silence = &topicSilence{log: records}
+		p.silence = &topicSilence{silenceRecorder: silenceRecorder{log: records}}
 		at.LastEvent, downSince = d.timeoutStart(p, pulled, open)
 	}
 	if p.ctx.Err() != nil { // what was loaded may be incomplete
@@ -421,18 +421,26 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	}
 	d.feeds.metrics.topics.Inc()
 	defer d.feeds.metrics.topics.Dec()
+	// The callback must not block. A refusal or an end must not overtake its answer.
+	var opening sync.WaitGroup
 	err := p.source.FollowFrom(p.ctx, t.name, at, open, func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		open = true
-		if p.ctx.Err() == nil {
-			t.open = true
-			d.answer(t, cluster.SourceOpen)
+		mayLackMark := p.silence.isLoading() || d.feeds.outages.isMarked(pulled)
+		if t.open || !mayLackMark {
+			d.answerOpen(t, p)
+			return
 		}
-		if len(t.wanters) == 0 { // they may have left before the pull could be told
-			d.tellWatched(t)
-		}
+		opening.Go(func() {
+			p.silence.awaitLoad()
+			d.feeds.outages.awaitShown(p.ctx, pulled)
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.answerOpen(t, p)
+		})
 	})
+	opening.Wait()
 	var answer *origin.StatusError
 	switch {
 	case p.ctx.Err() != nil:
@@ -456,6 +464,17 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	return cluster.SourceNone
 }
 
+// answerOpen lets the relays serve their subscribers. The caller holds mu.
+func (d *demand) answerOpen(t *demandedTopic, p *topicPull) {
+	if p.ctx.Err() == nil {
+		t.open = true
+		d.answer(t, cluster.SourceOpen)
+	}
+	if len(t.wanters) == 0 { // they may have left before the pull could be told
+		d.tellWatched(t)
+	}
+}
+
 // answer answers the relays that wait. The caller holds mu.
 func (d *demand) answer(t *demandedTopic, status int) {
 	for from := range t.asking {
@@ -474,6 +493,9 @@ func (d *demand) commit(ctx context.Context, topic string, events []ringbuf.Entr
 	id, err = pull.commit(ctx, topic, events, gap)
 	if err == nil {
 		pull.cursor.noteCommit(id)
+	}
+	if err == nil && !gap {
+		pull.silence.noteEvent()
 	}
 	return id, err
 }

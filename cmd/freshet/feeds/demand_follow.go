@@ -115,6 +115,9 @@ func (d *demand) want(ctx context.Context, source *origin.Source, topic, lastEve
 		case status := <-answers:
 			switch {
 			case status == cluster.SourceOpen:
+				if source.EventTimeout > 0 { // a relay that has just joined has missed the report of a mark
+					d.feeds.awaitOutagesResumed(ctx)
+				}
 				open, overdue = true, nil
 				d.logs.SourceUp(reporter, topic)
 				opened()

@@ -15,6 +15,36 @@ import (
 
 const watchedQuestion cluster.Question[string, time.Duration] = "feed-watched-for"
 
+// lateLoadPatience is how long the first viewers of a topic without events wait for its silenceRecord, counted
+// from the start of the pull.
+const lateLoadPatience = 250 * time.Millisecond
+
+// A topicSilence is the event_timeout of one pull of a topic.
+type topicSilence struct {
+	silenceRecorder
+
+	// Most topics without events are new and have no record, so their pulls connect while it is loaded. late ends
+	// when viewers need not wait for that any more; nil = the record was loaded first.
+	late    context.Context
+	endLate context.CancelFunc
+}
+
+// isLoading reports whether viewers must wait for awaitLoad. s may be nil, as for the two methods below.
+func (s *topicSilence) isLoading() bool { return s != nil && s.late != nil && s.late.Err() == nil }
+
+func (s *topicSilence) awaitLoad() {
+	if s.isLoading() {
+		<-s.late.Done()
+	}
+}
+
+// noteEvent makes the record irrelevant to those who wait.
+func (s *topicSilence) noteEvent() {
+	if s.isLoading() {
+		s.endLate()
+	}
+}
+
 // viewing is what demand knows about the viewers of topics.
 type viewing struct {
 	askOthers func(ctx context.Context, topic string) map[string]time.Duration // watchedQuestion
@@ -36,35 +66,56 @@ func (d *demand) watchedFor(_ context.Context, topic string) (time.Duration, err
 }
 
 // timeoutStart returns the time from which a new pull's event_timeout counts. downSince is zero unless it has expired.
+// wasOpen says that the pull continues another.
 func (d *demand) timeoutStart(p *topicPull, s scope, wasOpen bool) (start, downSince time.Time) {
-	silence, timeout := d.passedSilence(p, s, wasOpen), p.source.EventTimeout
-	start = time.Now().Add(-silence)
-	if silence >= timeout { // the event's own time dates the outage
-		downSince = cmp.Or(d.lastEvent(s.Pattern), start).Add(timeout)
+	lastEvent := d.lastEvent(s.Pattern)
+	if lastEvent.IsZero() && !wasOpen && !d.feeds.outages.isInherited(s) {
+		p.silence.late, p.silence.endLate = context.WithTimeout(p.ctx, lateLoadPatience)
+		return time.Time{}, time.Time{}
 	}
-	return start, downSince
+	silence, downSince := d.passedSilence(p.ctx, p, s, lastEvent, wasOpen)
+	return time.Now().Add(-silence), downSince
 }
 
-// passedSilence returns how much of event_timeout has passed for a new pull. wasOpen says that it continues another.
-func (d *demand) passedSilence(p *topicPull, s scope, wasOpen bool) time.Duration {
-	var watched time.Duration
+// LoadSilence is an optional method of origin.Log. It loads what timeoutStart has not waited for.
+func (d *demand) LoadSilence(ctx context.Context, topic string, inherit func(silence time.Duration) bool) {
+	p := d.activePull(topic)
+	if p.silence.late == nil {
+		return
+	}
+	defer p.silence.endLate()
+	s := scope{p.source.Name, topic}
+	silence, downSince := d.passedSilence(ctx, p, s, time.Time{}, false)
+	if inherit(silence) && !downSince.IsZero() {
+		d.feeds.outages.downSince(downSince, s)
+	}
+}
+
+// passedSilence returns how much of event_timeout has passed, and when it expired, or zero.
+func (d *demand) passedSilence(ctx context.Context, p *topicPull, s scope, lastEvent time.Time, wasOpen bool) (silence time.Duration, downSince time.Time) {
 	if wasOpen {
-		watched = d.longestWatched(p.ctx, s.Pattern)
+		silence = d.longestWatched(ctx, s.Pattern)
 	}
-	lastEvent := d.lastEvent(s.Pattern)
-	if lastEvent.IsZero() {
-		return watched
+	recorded, isKnown := p.silence.load(ctx, lastEvent)
+	if !lastEvent.IsZero() {
+		silence = min(silence, time.Since(lastEvent))
+		// Without the record all time counts, since a needless mark is safer than a missing one. An older release
+		// records nothing, and leaves only its outage.
+		if !isKnown || recorded.Silence == 0 && d.feeds.outages.isInherited(s) {
+			silence = time.Since(lastEvent)
+		}
 	}
-	if watched >= time.Since(lastEvent) {
-		return time.Since(lastEvent)
+	silence = max(silence, time.Duration(recorded.Silence)*time.Millisecond)
+	switch timeout := p.source.EventTimeout; {
+	case silence < timeout:
+		return silence, time.Time{}
+	case recorded.DownSince != 0:
+		return silence, timeOf(recorded.DownSince)
+	case lastEvent.IsZero() || silence > time.Since(lastEvent): // there is no event, or only an echo or a refresh
+		return silence, time.Now().Add(timeout - silence)
+	default:
+		return silence, lastEvent.Add(timeout)
 	}
-	recorded, isKnown := p.silence.load(p.ctx, lastEvent)
-	// Without the record all time counts, since a needless mark is safer than a missing one. An older release
-	// records nothing, and leaves only its outage.
-	if !isKnown || recorded == 0 && d.feeds.outages.isInherited(s) {
-		return time.Since(lastEvent)
-	}
-	return max(watched, recorded)
 }
 
 // longestWatched returns the longest time for which one relay has had viewers of a topic until now.
@@ -87,13 +138,16 @@ func (d *demand) lastEvent(topic string) time.Time {
 }
 
 // SaveSilence is an optional method of origin.Log.
-func (d *demand) SaveSilence(ctx context.Context, topic string, silence time.Duration) {
+func (d *demand) SaveSilence(ctx context.Context, topic string, silence func() time.Duration) {
+	p := d.activePull(topic)
 	lastEvent := d.lastEvent(topic)
-	if lastEvent.IsZero() { // the topic has no values that could be stale
-		return
+	passed := silence()
+	r := silenceRecord{LastEvent: millisecondsOf(lastEvent), Silence: passed.Milliseconds()}
+	if passed >= p.source.EventTimeout {
+		since := d.feeds.outages.since(scope{p.source.Name, topic})
+		r.DownSince = cmp.Or(since, time.Now()).UnixMilli() // the pull's health may be about to report it
 	}
-	silence = min(silence, time.Since(lastEvent)) // the log learns of an event before the Source does
-	d.activePull(topic).silence.save(ctx, lastEvent, silence)
+	p.silence.save(ctx, r)
 }
 
 // tellWatched tells the topic's pull that it has got viewers, or lost them. The caller holds mu, which the pull's

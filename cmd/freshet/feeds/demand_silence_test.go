@@ -143,7 +143,7 @@ func TestSilenceRecordKeepsItsFormat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := silenceRecord{LastEvent: 1798374000000, Silence: 45000}
+	want := silenceRecord{LastEvent: 1798374000000, Silence: 45000, DownSince: 1798374040000}
 	if got, ok := parseSilenceRecord(fixture); !ok || got != want {
 		t.Errorf("the fixture reads as %+v, want %+v", got, want)
 	}

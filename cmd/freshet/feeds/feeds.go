@@ -108,6 +108,7 @@ func (f *Feeds) Join(n *cluster.Node, r *relay.Relay) error {
 	n.IsPolled = func(log string) bool { return f.configured.Load().polls(sse.TopicOfLog(log)) }
 	f.states = &states{node: n, relay: r, describe: n.TopicAnywhere}
 	f.states.index().Serve()
+	f.outages.display = r.Topics()
 	outagesQuestion.Handle(n, f.outages.answer)
 	knownOutagesQuestion.Handle(n, f.answerKnownOutages)
 	configuredQuestion.Handle(n, f.answerConfigured)
@@ -146,7 +147,7 @@ func (f *Feeds) Run(ctx context.Context) {
 	}
 	f.mu.Unlock()
 	node, topics := f.states.node, f.relay.Topics()
-	f.pulls.Go(func() { f.watchOutages(ctx, node, topics) })
+	f.pulls.Go(func() { f.watchOutages(ctx, node) })
 	if !node.Alone {
 		f.pulls.Go(func() { watchOwners(ctx, node, topics) })
 		f.pulls.Go(func() { f.watchUnconfigured(ctx, node) })

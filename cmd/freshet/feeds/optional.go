@@ -35,7 +35,8 @@ var (
 	_ interface{ Replays(ctx context.Context) } = (*steadyFeed)(nil)
 
 	_ interface {
-		SaveSilence(ctx context.Context, topic string, silence time.Duration)
+		LoadSilence(ctx context.Context, topic string, inherit func(silence time.Duration) bool)
+		SaveSilence(ctx context.Context, topic string, silence func() time.Duration)
 	} = (*demand)(nil)
 
 	_ = []interface {

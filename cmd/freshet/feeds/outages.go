@@ -65,7 +65,11 @@ type statusDisplay interface {
 
 // outages knows which feeds of the cluster are down. The zero value knows of none.
 type outages struct {
-	shown map[scope]lease // owned by the goroutine of watchOutages
+	display statusDisplay // static after Join
+
+	// Guarded by showing, which is taken before mu.
+	showing sync.Mutex
+	shown   map[scope]bool
 
 	// Guarded by mu.
 	mu       sync.Mutex
@@ -73,6 +77,7 @@ type outages struct {
 	silent   map[scope]bool      // those of pulled that are down only for their event_timeout
 	leases   map[scope]lease     // reported by any relay, this one too
 	expected map[scope]lease     // see expect
+	next     *round              // nil = the next round is not planned yet
 	busy     chan struct{}       // closed at the next change; nil = nobody waits
 }
 
@@ -90,6 +95,9 @@ func (o *outages) set(up bool, scopes ...scope) {
 		case up:
 			o.pulled[s] = time.Time{}
 			delete(o.expected, s)
+			if reported {
+				o.hurry(s)
+			}
 		case !o.pulled[s].IsZero():
 		case reported:
 			o.pulled[s] = inherited.since
@@ -110,6 +118,13 @@ func (o *outages) downSince(since time.Time, scopes ...scope) {
 			o.pulled[s] = since
 		}
 	}
+}
+
+// since returns when a pull at this relay went down; zero = it works.
+func (o *outages) since(s scope) time.Time {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.pulled[s]
 }
 
 // isInherited reports whether a pull that starts now takes over an outage of one of its scopes.
@@ -146,8 +161,8 @@ func (o *outages) down() (n float64) {
 	return n
 }
 
-// due returns the changes; with repeat, also the outages that were reported before.
-func (o *outages) due(repeat bool) (reports []report) {
+// due returns the changes. It also repeats the reported outages: all with repeat, or else those of urgent.
+func (o *outages) due(repeat bool, urgent map[scope]bool) (reports []report) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for s, since := range o.pulled {
@@ -155,7 +170,7 @@ func (o *outages) due(repeat bool) (reports []report) {
 		case since.IsZero() && reported:
 			reports = append(reports, report{s, 0})
 		case since.IsZero():
-		case reported && repeat, !reported && time.Since(since) >= outageDelay:
+		case reported && (repeat || urgent[s]), !reported && time.Since(since) >= outageDelay:
 			reports = append(reports, report{s, since.UnixMilli()})
 		}
 	}
@@ -178,8 +193,14 @@ func (o *outages) accept(reports []report) {
 	}
 }
 
+// answer returns when the reports are shown, which awaitShown relies on.
 func (o *outages) answer(_ context.Context, reports []report) (bool, error) {
+	o.showing.Lock()
+	defer o.showing.Unlock()
 	o.accept(reports)
+	for _, r := range reports {
+		o.showScope(r.scope, timeOf(r.Since))
+	}
 	return true, nil
 }
 
@@ -191,39 +212,37 @@ func (o *outages) current() map[scope]lease {
 	return maps.Clone(o.leases)
 }
 
-// run reports this relay's outages with broadcast, and displays those of all, until ctx ends.
-func (o *outages) run(ctx context.Context, display statusDisplay, broadcast func([]report)) {
-	var repeated time.Time
-	every(ctx, outageTick, func() {
-		repeat := time.Since(repeated) >= outageRepeat
-		if repeat {
-			repeated = time.Now()
-		}
-		reports := o.due(repeat)
-		o.accept(reports)
-		o.show(display)
-		broadcast(reports)
-		if len(o.shown) == 0 {
-			o.awaitTrouble(ctx)
-		}
-	})
-}
-
 // show brings the display up to date.
-func (o *outages) show(display statusDisplay) {
+func (o *outages) show() {
+	o.showing.Lock()
+	defer o.showing.Unlock()
 	leases := o.current()
 	for s, l := range leases {
-		display.SourceDown(feedLog+s.Feed, s.Pattern, l.since)
-		delete(o.shown, s)
+		o.showScope(s, l.since)
 	}
 	for s := range o.shown {
-		display.SourceUp(feedLog+s.Feed, s.Pattern)
+		if _, isLeased := leases[s]; !isLeased {
+			o.showScope(s, time.Time{})
+		}
 	}
-	o.shown = leases
+}
+
+// showScope displays a scope as down since a time; zero = as up. The caller holds showing.
+func (o *outages) showScope(s scope, since time.Time) {
+	if since.IsZero() {
+		o.display.SourceUp(feedLog+s.Feed, s.Pattern)
+		delete(o.shown, s)
+		return
+	}
+	if o.shown == nil {
+		o.shown = map[scope]bool{}
+	}
+	o.display.SourceDown(feedLog+s.Feed, s.Pattern, since)
+	o.shown[s] = true
 }
 
 // watchOutages tells this relay's subscribers about the outages of all feeds, until ctx ends.
-func (f *Feeds) watchOutages(ctx context.Context, n *cluster.Node, display statusDisplay) {
+func (f *Feeds) watchOutages(ctx context.Context, n *cluster.Node) {
 	broadcast := func(reports []report) {
 		var sending sync.WaitGroup
 		for some := range slices.Chunk(reports, reportsAtOnce) {
@@ -232,36 +251,10 @@ func (f *Feeds) watchOutages(ctx context.Context, n *cluster.Node, display statu
 		sending.Wait()
 	}
 	reports := f.resumeOutages(ctx, n)
-	f.outages.show(display)
+	f.outages.show()
 	close(f.resumed)
 	broadcast(reports)
-	f.outages.run(ctx, display, broadcast)
-}
-
-// awaitTrouble waits for a change, unless something is down.
-func (o *outages) awaitTrouble(ctx context.Context) {
-	busy := make(chan struct{})
-	o.mu.Lock()
-	trouble := len(o.leases) > 0
-	for _, since := range o.pulled {
-		trouble = trouble || !since.IsZero()
-	}
-	o.busy = busy
-	o.mu.Unlock()
-	if !trouble {
-		select {
-		case <-busy:
-		case <-ctx.Done():
-		}
-	}
-}
-
-// wake ends awaitTrouble. The caller holds mu.
-func (o *outages) wake() {
-	if o.busy != nil {
-		close(o.busy)
-		o.busy = nil
-	}
+	f.outages.run(ctx, broadcast)
 }
 
 // watchOwners tells the subscribers of topics whose owner this relay cannot reach, until ctx ends.

@@ -29,6 +29,13 @@ type knownOutages struct {
 // OutagesResumed is closed when Run has marked the stored values of feeds that count as down.
 func (f *Feeds) OutagesResumed() <-chan struct{} { return f.resumed }
 
+func (f *Feeds) awaitOutagesResumed(ctx context.Context) {
+	select {
+	case <-f.resumed:
+	case <-ctx.Done():
+	}
+}
+
 func (f *Feeds) answerKnownOutages(context.Context, struct{}) (known knownOutages, _ error) {
 	select {
 	case <-f.resumed:
@@ -50,8 +57,8 @@ func (f *Feeds) resumeOutages(ctx context.Context, n *cluster.Node) (reports []r
 	case <-ctx.Done():
 		return nil
 	}
-	steady := f.configured.Load().steady
-	if len(steady) == 0 {
+	feeds := f.configured.Load()
+	if len(feeds.steady)+len(feeds.templates) == 0 {
 		return nil
 	}
 	peers := len(n.PeerNames())
@@ -64,7 +71,7 @@ func (f *Feeds) resumeOutages(ctx context.Context, n *cluster.Node) (reports []r
 		f.outages.accept(known.Reports)
 	}
 	if isRestart {
-		reports = f.backdateToLastEvents(ctx, n, steady)
+		reports = f.backdateToLastEvents(ctx, n, feeds.steady)
 	} else {
 		reports = f.outages.inherit(pending)
 	}

@@ -67,12 +67,12 @@ func TestGraceDoesNotBeginAgainAtARelayThatJoins(t *testing.T) {
 				known, _ := first.answerKnownOutages(t.Context(), struct{}{})
 				joiner.inherit(append(known.Pending, second.pending()...))
 				joiner.set(false, quotes)
-				if due := joiner.due(false); len(due) > 0 {
+				if due := joiner.due(false, nil); len(due) > 0 {
 					t.Errorf("after 8 s it reports %v", due)
 				}
 				time.Sleep(2 * time.Second)
 				want := []report{{quotes, lastEvent.UnixMilli()}}
-				if due := joiner.due(false); !slices.Equal(due, want) {
+				if due := joiner.due(false, nil); !slices.Equal(due, want) {
 					t.Errorf("after 10 s it reports %v, want %v", due, want)
 				}
 			})
@@ -99,7 +99,7 @@ func TestJoinerInheritsNoOutageThatMayHaveEnded(t *testing.T) {
 				joiner.inherit(append(other.pending(), puller.pending()...))
 				time.Sleep(6 * time.Second)
 				joiner.set(false, quotes)
-				if due := joiner.due(false); len(due) > 0 {
+				if due := joiner.due(false, nil); len(due) > 0 {
 					t.Errorf("it reports %v", due)
 				}
 			})

@@ -60,9 +60,8 @@ type continuityRecord struct {
 }
 
 func recordOf(p progress, waits map[string]time.Time) record {
-	c := &continuityRecord{Connected: p.Connected, Numbering: p.Numbering, Silence: p.silence.Milliseconds()}
-	if !p.LastEvent.IsZero() {
-		c.LastEvent = p.LastEvent.UnixMilli()
+	c := &continuityRecord{
+		Connected: p.Connected, Numbering: p.Numbering, LastEvent: millisecondsOf(p.LastEvent), Silence: p.silence.Milliseconds(),
 	}
 	return record{Cursor: []byte(p.Cursor), Begun: p.Begun, Backlog: p.backlog, Waits: waits, Continuity: c}
 }
@@ -84,6 +83,13 @@ func (r *record) progress(committed int64, before progress) progress {
 		p.Numbering, p.LastEvent = before.Numbering, before.LastEvent
 	}
 	return p
+}
+
+func millisecondsOf(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.UnixMilli()
 }
 
 func timeOf(unixMilliseconds int64) time.Time {

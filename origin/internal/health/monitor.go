@@ -41,6 +41,12 @@ func (m *Monitor) Inherit(silence time.Duration, restarted func()) {
 	m.restarted = restarted
 }
 
+// InheritLate is Inherit for a pull that is under way. It returns false, and changes nothing, after an event.
+func (m *Monitor) InheritLate(silence time.Duration) (applies bool) {
+	m.update(func(h *state, now time.Time) { applies = h.inheritLate(now, silence) })
+	return applies
+}
+
 // Silence returns how much of the event timeout has passed.
 func (m *Monitor) Silence() time.Duration {
 	m.mu.Lock()
@@ -62,7 +68,9 @@ func (m *Monitor) update(input func(h *state, now time.Time)) {
 	if !h.reported {
 		m.report(h.status())
 	}
-	if h.reported = true; h.down == nil && m.whenUp != nil {
+	h.reported = true
+	linkWorks := h.down == nil || h.isSilent()
+	if linkWorks && m.whenUp != nil {
 		m.whenUp()
 		m.whenUp = nil
 	}

@@ -104,6 +104,7 @@ type state struct {
 	starved       error     // set after the event timeout, until the next event
 	unmappedSince time.Time // of the first unmappable message since the last event
 	unmappable    error     // set after the unmapped timeout
+	hasEvent      bool      // this pull has committed one
 	unsubscribed  bool      // the feed has no keys, so no event is expected
 
 	isIdle bool // nor does it hold any values, so it is up whatever its connection does
@@ -157,6 +158,20 @@ func (h *state) inherit(now time.Time, silence time.Duration) {
 	}
 }
 
+// inheritLate is inherit for a pull that is under way. It returns false if that has had an event.
+func (h *state) inheritLate(now time.Time, silence time.Duration) bool {
+	if h.hasEvent {
+		return false
+	}
+	if silence > h.silence(now) {
+		h.inherit(cmp.Or(h.unwatchedAt, now), silence)
+	}
+	if h.starved != nil && h.down == nil {
+		h.fail(h.starved)
+	}
+	return true
+}
+
 // silence returns how much of the event timeout has passed.
 func (h *state) silence(now time.Time) time.Duration {
 	return max(cmp.Or(h.unwatchedAt, now).Sub(h.lastEvent), 0)
@@ -200,6 +215,7 @@ func (h *state) fetching(late bool) {
 
 func (h *state) committed(now time.Time) {
 	h.lastEvent, h.starved, h.link.suspicion = now, nil, nil
+	h.hasEvent = true
 	h.works(now)
 }
 
