@@ -233,6 +233,22 @@ func TestUnreadableRecordCountsAllTime(t *testing.T) {
 	}
 }
 
+func TestUnreadableRecordKeepsTheMarkOfATopicWithoutEvents(t *testing.T) {
+	play(t, quietTemplate, func(s *stage) {
+		l, _ := s.openFor("t", "")
+		l.wantDownAfter(100 * time.Second)
+		s.origin.dropRequests()
+		s.delayCursorLogs(time.Hour)
+		s.feeds.demand.mu.Lock()
+		s.feeds.demand.viewing.since["t"] = time.Now() // as if the earlier viewers were at a relay that has died
+		s.feeds.demand.mu.Unlock()
+		s.reloadSources()
+		s.origin.WantRequest("").Open()
+		time.Sleep(time.Minute)
+		l.WantSources()
+	})
+}
+
 func TestPullThatStopsDuringTheLoadLeavesNoMark(t *testing.T) {
 	afterOneVisit(t, quietTemplate, func(s *stage) {
 		s.delayCursorLogs(time.Second)

@@ -97,16 +97,20 @@ func (d *demand) passedSilence(ctx context.Context, p *topicPull, s scope, lastE
 		silence = d.longestWatched(ctx, s.Pattern)
 	}
 	recorded, isKnown := p.silence.load(ctx, lastEvent)
-	if !lastEvent.IsZero() {
+	timeout, isInherited := p.source.EventTimeout, d.feeds.outages.isInherited(s)
+	// Without the record all time counts, since a needless mark is safer than a missing one. An older release
+	// records nothing, and leaves only its outage.
+	lacksRecord := !isKnown || recorded.Silence == 0 && isInherited
+	switch hasEvent := !lastEvent.IsZero(); {
+	case hasEvent && lacksRecord:
+		silence = time.Since(lastEvent)
+	case hasEvent:
 		silence = min(silence, time.Since(lastEvent))
-		// Without the record all time counts, since a needless mark is safer than a missing one. An older release
-		// records nothing, and leaves only its outage.
-		if !isKnown || recorded.Silence == 0 && d.feeds.outages.isInherited(s) {
-			silence = time.Since(lastEvent)
-		}
+	case !isKnown && isInherited:
+		silence, p.silence.isGuessed = max(silence, timeout), true
 	}
 	silence = max(silence, time.Duration(recorded.Silence)*time.Millisecond)
-	switch timeout := p.source.EventTimeout; {
+	switch {
 	case silence < timeout:
 		return silence, time.Time{}
 	case recorded.DownSince != 0:
