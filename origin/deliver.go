@@ -42,11 +42,11 @@ type deliveryState struct {
 	echoUntil time.Time // zero = it does
 	inEcho    bool      // the current message is one
 
-	passedID    string                         // of the last message
-	passedType  string                         // of the last message that was read
-	hasMessages bool                           // this connection has brought any
-	waited      time.Duration                  // for the messages that are being read, until one of them has had an id
-	stored      map[string]map[uint64]struct{} // by topic, digests of its retained events; see mayBeStored
+	passedID    string               // of the last message
+	passedType  string               // of the last message that was read
+	hasMessages bool                 // this connection has brought any
+	waited      time.Duration        // for the messages that are being read, until one of them has had an id
+	stored      map[string]storedLog // by topic; see mayBeStored
 
 	sample, previousSample sample // of this connection, and of the last one with events
 

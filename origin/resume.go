@@ -3,7 +3,6 @@ package origin
 import (
 	"context"
 	"errors"
-	"hash/maphash"
 	"io"
 	"net/http"
 	"time"
@@ -148,32 +147,6 @@ func (p *pull) recognize(ctx context.Context, outputs []Output, isInherited bool
 		return continuity.New
 	}
 	return continuity.Unsure
-}
-
-// mayBeStored reports whether a topic retains an event with the same bytes. It finds what the Log cannot: events of a
-// topic that only other relays have, and mapped ones, whose ids from the origin only the topic's owner can compare.
-func (p *pull) mayBeStored(ctx context.Context, topic string, e sse.Event) bool {
-	digest := func(e sse.Event) uint64 {
-		if p.source.maps() {
-			e.ID = ""
-		}
-		return maphash.Comparable(p.repeats.seed, [...]string{e.ID, e.Type, e.Key, string(e.Data)})
-	}
-	digests, isRead := p.stored[topic]
-	if !isRead && p.source.Store != nil {
-		digests = map[uint64]struct{}{}
-		if state, err := p.currentState(ctx, topic); err == nil && state.Log != nil {
-			for stored := range state.Log {
-				digests[digest(stored)] = struct{}{}
-			}
-		}
-		if p.stored == nil {
-			p.stored = map[string]map[uint64]struct{}{}
-		}
-		p.stored[topic] = digests
-	}
-	_, isStored := digests[digest(e)]
-	return isStored
 }
 
 // describeAttempt says how an attempt has ended that began at a time. Only an HTTPStream can refuse an id.

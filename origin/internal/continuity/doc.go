@@ -18,6 +18,8 @@
 // [Numbering]. Hence an origin that replays correctly causes no loss once the feed has an id, unless its
 // ids first skip or fall back exactly at a reconnect.
 //
+// An id below the cursor is no loss if the topic's log ends before it; see [Machine.IsBeyondLog].
+//
 // A refusal is a 400, 404, 410, 412, 416 or 422, or an empty 200 that ends within [RefusalTime], without
 // retry or Retry-After. After three in a row, or one while a template's first viewers wait, a probe requests
 // the same URL without the id, and publishes nothing. The id is given up only if the probe's stream stays

@@ -120,6 +120,17 @@ func (m *Machine) Suspects(id string) (isSuspect, isInherited bool) {
 	return n.isDecimal && (fallsBack || skips), m.inherited.isDecimal && n.value <= m.inherited.value
 }
 
+// IsBeyondLog reports whether the log of a feed's only topic ends before a suspect id, and so cannot tell
+// whether that is a repeat. logged has the log's ids, oldest first. They must count at its end: otherwise messages
+// without an event may have moved the cursor, and the log lacks nothing.
+func (m *Machine) IsBeyondLog(id string, logged []string) bool {
+	end := logged[max(len(logged)-countsAfter-1, 0):]
+	if m.numbering != counting || numberingOf(end) != counting {
+		return false
+	}
+	return numberOf(id).value > numberOf(end[len(end)-1]).value
+}
+
 // Message takes the id of the next message that has one, before the message takes effect. waited is how
 // long the pull has waited for it. With Skipped, missing is the number of ids that are.
 func (m *Machine) Message(id string, seen Recognition, waited time.Duration) (loss Loss, missing uint64) {
