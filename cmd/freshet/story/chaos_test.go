@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -115,6 +116,44 @@ func (c *chaos) logTopics() {
 	}
 }
 
+// logWarnings shows what the relays have warned of, and where the feed has resumed, when something went wrong.
+func (c *chaos) logWarnings() {
+	if !c.t.Failed() {
+		return
+	}
+	for _, r := range c.relays {
+		for _, line := range warningsIn(r.output.String()) {
+			c.t.Logf("%s: %.300s", r.name, line)
+		}
+	}
+	if o := c.origin; o != nil {
+		o.change(func() { c.t.Logf("the origin's last connections: %+v", o.pulls[max(len(o.pulls)-most, 0):]) })
+	}
+}
+
+// warningsIn returns a log's first warnings and errors. Each message has a limit, so that a frequent one hides no other.
+func warningsIn(log string) (lines []string) {
+	const mostOfAKind, mostInAll = 5, 60
+	warning := regexp.MustCompile(`level=(?:WARN|ERROR) msg=("[^"]*"|\S*)`)
+	seen, omitted := map[string]int{}, 0
+	for line := range strings.Lines(log) {
+		match := warning.FindStringSubmatch(line)
+		if match == nil {
+			continue
+		}
+		seen[match[1]]++
+		if seen[match[1]] > mostOfAKind || len(lines) == mostInAll {
+			omitted++
+			continue
+		}
+		lines = append(lines, strings.TrimSpace(line))
+	}
+	if omitted > 0 {
+		lines = append(lines, fmt.Sprint(omitted, " more warnings; CHAOS_LOG keeps all"))
+	}
+	return lines
+}
+
 // awaitWhole waits until all is as if nothing had happened: after that, anything may happen to one relay again.
 func (c *chaos) awaitWhole() {
 	c.t.Helper()
@@ -151,6 +190,7 @@ func (c *chaos) run(kinds ...faultKind) {
 	schedule := newChaosSchedule(seed, kinds...)
 	startAll(c.t, c.relays)
 	c.t.Cleanup(c.logTopics)
+	c.t.Cleanup(c.logWarnings)
 	c.awaitWhole()
 	check := c.clients()
 	c.awaitWhole()

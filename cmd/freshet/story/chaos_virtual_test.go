@@ -3,6 +3,7 @@ package story
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"freshet/cluster/agree"
 	"freshet/cluster/faultnet"
 	"freshet/cluster/rest"
+	"freshet/cmd/freshet/child"
 	"freshet/relay"
 	"freshet/relay/access"
 )
@@ -56,20 +58,20 @@ type virtualRelay struct {
 }
 
 func newVirtualRelay(t *testing.T, network *faultnet.Network, name string, join []string) *chaosRelay {
-	r := &chaosRelay{adminView: adminView{t: t, name: name, url: "http://" + name + ":8080"}}
+	r := &chaosRelay{adminView: adminView{t: t, name: name, url: "http://" + name + ":8080"}, output: child.NewTranscript()}
 	r.launch = func() (execution, error) {
 		v := &virtualRelay{network: network, name: name, ended: make(chan struct{})}
 		r.read = v.read
-		return v, v.start(t, join)
+		return v, v.start(t, join, r.output)
 	}
 	t.Cleanup(r.end)
 	return r
 }
 
 // start returns when the relay is ready.
-func (v *virtualRelay) start(t *testing.T, join []string) error {
+func (v *virtualRelay) start(t *testing.T, join []string, warnings io.Writer) error {
 	host := v.network.Host(v.name)
-	log := slog.New(slog.DiscardHandler)
+	log := slog.New(slog.NewTextHandler(warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	if dir := os.Getenv("CHAOS_LOG"); dir != "" {
 		file, err := newLogFile(dir, t, v.name)
 		if err != nil {
