@@ -167,10 +167,11 @@ func (c *rigConn) makeRoom(n int) {
 	c.r.settle()
 }
 
-// settle turns the loop until it has nothing to do and no handler runs.
+// settle turns the loop until it has nothing to do and no handler runs. The deadline only ends a loop that never
+// rests: under the race detector, a busy machine needs many seconds for the largest replays.
 func (r *rig) settle() {
 	r.t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); ; {
+	for deadline := time.Now().Add(5 * time.Minute); ; {
 		tasks := r.l.inbox.Take()
 		for _, t := range tasks {
 			t.run(r.l)
