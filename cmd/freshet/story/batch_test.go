@@ -22,15 +22,23 @@ import (
 	"freshet/origin/sse"
 )
 
+// patientClient gives up on a response that has not ended within patience.
+func patientClient(t *testing.T) *http.Client {
+	client := clientFor(t)
+	client.Timeout = patience
+	return client
+}
+
 // wantNumbers ends a topic, which must have exactly the numbers first, first+step, ... below limit.
 func wantNumbers(t *testing.T, relay, topic string, first, step, limit int) {
 	t.Helper()
+	client := patientClient(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if err := (&origin.Publisher{Relays: []string{relay}}).End(ctx, topic); err != nil {
+	if err := (&origin.Publisher{Relays: []string{relay}, Client: client}).End(ctx, topic); err != nil {
 		t.Fatal(err)
 	}
-	resp, err := (&http.Client{Timeout: patience}).Get(relay + "/events/" + sse.EscapeTopic(topic) + "?from=start&control=off")
+	resp, err := client.Get(relay + "/events/" + sse.EscapeTopic(topic) + "?from=start&control=off")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,79 +60,81 @@ func wantNumbers(t *testing.T, relay, topic string, first, step, limit int) {
 
 // The relay that takes a batch dies when some of its topics are committed and others cannot be.
 func TestBatchRetriedAcrossAKilledOwner(t *testing.T) {
-	t.Parallel()
-	const topics, items = 30, 900
-	s := newClusterStage(t, 3)
-	name := func(i int) string { return fmt.Sprint("feed:", i%topics) }
-	post := func(m *member, from, to int) int {
-		var body strings.Builder
-		for i := from; i < to; i++ {
-			fmt.Fprintf(&body, "{\"topic\":%q,\"data\":%d}\n", name(i), i)
+	inVirtualTime(t, func(t *testing.T) {
+		const topics, items = 30, 900
+		s := newClusterStage(t, 3)
+		name := func(i int) string { return fmt.Sprint("feed:", i%topics) }
+		post := func(m *member, from, to int) int {
+			var body strings.Builder
+			for i := from; i < to; i++ {
+				fmt.Fprintf(&body, "{\"topic\":%q,\"data\":%d}\n", name(i), i)
+			}
+			req, _ := http.NewRequestWithContext(t.Context(), "POST", m.url+"/events", strings.NewReader(body.String()))
+			req.Header.Set("Idempotency-Key", fmt.Sprint(from))
+			resp, err := s.client.Do(req)
+			if err != nil {
+				return 0
+			}
+			resp.Body.Close()
+			return resp.StatusCode
 		}
-		req, _ := http.NewRequestWithContext(t.Context(), "POST", m.url+"/events", strings.NewReader(body.String()))
-		req.Header.Set("Idempotency-Key", fmt.Sprint(from))
-		resp, err := http.DefaultClient.Do(req)
+		if status := post(s.all()[0], 0, topics); status != 201 {
+			t.Fatal(status)
+		}
+		owner, standby := s.owner(name(0))
+		third := s.others(owner, standby)[0]
+		live, err := patientClient(t).Get(standby.url + "/events/" + name(0) + "?control=off")
 		if err != nil {
-			return 0
+			t.Fatal(err)
 		}
-		resp.Body.Close()
-		return resp.StatusCode
-	}
-	if status := post(s.all()[0], 0, topics); status != 201 {
-		t.Fatal(status)
-	}
-	owner, standby := s.owner(name(0))
-	third := s.others(owner, standby)[0]
-	live, err := (&http.Client{Timeout: patience}).Get(standby.url + "/events/" + name(0) + "?control=off")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer live.Body.Close()
+		defer live.Body.Close()
 
-	third.pause()
-	go post(owner, topics, items)
-	if err := sse.NewReader(live.Body).Read(new(sse.Event)); err != nil {
-		t.Fatal(err)
-	}
-	owner.kill()
-	third.resume()
-	for deadline := time.Now().Add(patience); ; {
-		if status := post(standby, topics, items); status/100 == 2 {
-			break
-		} else if status != 503 || time.Now().After(deadline) {
-			t.Fatal("the retry got", status)
+		third.pause()
+		go post(owner, topics, items)
+		if err := sse.NewReader(live.Body).Read(new(sse.Event)); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if status := post(third, topics, items); status != 200 {
-		t.Error("one more retry got", status)
-	}
-	for i := range topics {
-		wantNumbers(t, third.url, name(i), i, topics, items)
-	}
+		owner.kill()
+		third.resume()
+		for deadline := time.Now().Add(patience); ; {
+			if status := post(standby, topics, items); status/100 == 2 {
+				break
+			} else if status != 503 || time.Now().After(deadline) {
+				t.Fatal("the retry got", status)
+			}
+		}
+		if status := post(third, topics, items); status != 200 {
+			t.Error("one more retry got", status)
+		}
+		for i := range topics {
+			wantNumbers(t, third.url, name(i), i, topics, items)
+		}
+	})
 }
 
 // A template's topic may have the name of a feed's internal log.
 func TestTemplateTopicWithAColon(t *testing.T) {
-	t.Parallel()
-	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		w.Header().Set("Content-Type", "text/event-stream")
-		fmt.Fprintf(w, "data: %s\n\n", req.URL.Path)
-		w.(http.Flusher).Flush()
-		<-req.Context().Done()
-	}))
-	t.Cleanup(provider.Close)
-	s := newClusterStage(t, 2, func(c *config.Config) { c.Feeds = []config.Feed{{Template: provider.URL + "/{topic}"}} })
-	for _, m := range s.all() {
-		resp, err := (&http.Client{Timeout: patience}).Get(m.url + "/events/feed%3Ax?from=oldest&control=off")
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		provider := serverFor(t, "127.0.0.1:0", http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			w.Header().Set("Content-Type", "text/event-stream")
+			fmt.Fprintf(w, "data: %s\n\n", req.URL.Path)
+			w.(http.Flusher).Flush()
+			<-req.Context().Done()
+		}))
+		t.Cleanup(provider.Close)
+		s := newClusterStage(t, 2, func(c *config.Config) { c.Feeds = []config.Feed{{Template: provider.URL + "/{topic}"}} })
+		for _, m := range s.all() {
+			resp, err := patientClient(t).Get(m.url + "/events/feed%3Ax?from=oldest&control=off")
+			if err != nil {
+				t.Fatal(err)
+			}
+			var e sse.Event
+			if err := sse.NewReader(resp.Body).Read(&e); err != nil || string(e.Data) != "/feed:x" {
+				t.Errorf("%s: %q, %v", m.name, e.Data, err)
+			}
+			resp.Body.Close()
 		}
-		var e sse.Event
-		if err := sse.NewReader(resp.Body).Read(&e); err != nil || string(e.Data) != "/feed:x" {
-			t.Errorf("%s: %q, %v", m.name, e.Data, err)
-		}
-		resp.Body.Close()
-	}
+	})
 }
 
 // Each client publishes 1,000 numbers and two bad items. Its first relay is of a release without

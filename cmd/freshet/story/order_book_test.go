@@ -206,8 +206,8 @@ func (e *bookExchange) stream(w http.ResponseWriter, r *http.Request) {
 }
 
 // relayedBook returns the sizes in a relay's state, or nil if that is partial.
-func relayedBook(url string) map[string]string {
-	values, partial := stateValues(url + "/events/book/BTC-USD")
+func relayedBook(at *member) map[string]string {
+	values, partial := stateValues(at, "book/BTC-USD")
 	if partial {
 		return nil
 	}
@@ -220,44 +220,45 @@ func relayedBook(url string) map[string]string {
 
 // The recipe's book equals the exchange's after each fault, and after its puller is killed.
 func TestClusterOrderBookRecipe(t *testing.T) {
-	t.Parallel()
-	e := newBookExchange(80)
-	server := httptest.NewServer(e)
-	t.Cleanup(server.Close)
-	feed := recipeFeed(t, orderBookRecipe, server)
-	feed.Name = ownedByR1("book")
-	s := newClusterStage(t, 3, func(c *config.Config) { c.Feeds = []config.Feed{feed} })
-	agree := func(after string, names ...string) (snapshots int) {
-		t.Helper()
-		for range 40 {
-			e.trade(diffIntact)
+	inVirtualTime(t, func(t *testing.T) {
+		e := newBookExchange(80)
+		server := serverFor(t, "127.0.0.1:0", e)
+		t.Cleanup(server.Close)
+		feed := recipeFeed(t, orderBookRecipe, server)
+		feed.Name = ownedByR1("book")
+		s := newClusterStage(t, 3, func(c *config.Config) { c.Feeds = []config.Feed{feed} })
+		agree := func(after string, names ...string) (snapshots int) {
+			t.Helper()
+			for range 40 {
+				e.trade(diffIntact)
+			}
+			want := e.book()
+			for _, name := range names {
+				eventually(t, "the book at "+name+" after "+after, func() (string, bool) {
+					got := relayedBook(s.member(name))
+					return fmt.Sprint(got, " want ", want), maps.Equal(got, want)
+				})
+			}
+			e.locked(func() { snapshots = e.snapshots })
+			return snapshots
 		}
-		want := e.book()
-		for _, name := range names {
-			eventually(t, "the book at "+name+" after "+after, func() (string, bool) {
-				got := relayedBook(s.member(name).url)
-				return fmt.Sprint(got, " want ", want), maps.Equal(got, want)
-			})
+		all := []string{"r1", "r2", "r3"}
+		eventually(t, "r1 pulls", func() (string, bool) { return "", s.member("r1").count("freshet_origin_events_total") > 0 })
+		if before := agree("the start", all...); agree("intact diffs", all...) != before {
+			t.Error("intact diffs have caused a new snapshot")
 		}
-		e.locked(func() { snapshots = e.snapshots })
-		return snapshots
-	}
-	all := []string{"r1", "r2", "r3"}
-	eventually(t, "r1 pulls", func() (string, bool) { return "", s.member("r1").count("freshet_origin_events_total") > 0 })
-	if before := agree("the start", all...); agree("intact diffs", all...) != before {
-		t.Error("intact diffs have caused a new snapshot")
-	}
-	e.trade(diffLost)
-	agree("a lost diff", all...)
-	e.trade(diffIncomplete)
-	agree("a wrong checksum", all...)
-	e.locked(func() { e.outage = true })
-	e.trade(diffLost)
-	agree("a failed snapshot", all...)
-	s.member("r1").kill()
-	agree("a failover", "r2", "r3")
-	e.trade(diffLost)
-	agree("a lost diff at the successor", "r2", "r3")
+		e.trade(diffLost)
+		agree("a lost diff", all...)
+		e.trade(diffIncomplete)
+		agree("a wrong checksum", all...)
+		e.locked(func() { e.outage = true })
+		e.trade(diffLost)
+		agree("a failed snapshot", all...)
+		s.member("r1").kill()
+		agree("a failover", "r2", "r3")
+		e.trade(diffLost)
+		agree("a lost diff at the successor", "r2", "r3")
+	})
 }
 
 // BenchmarkOrderBook compares the relay's CPU time for ten times the diffs of the recipe's book, with

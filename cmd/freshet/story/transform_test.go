@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -102,64 +101,65 @@ func (p *patchProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // Merging feeds, with and without replay, end on the provider's values after a partition and after
 // their puller is killed.
 func TestClusterMergingFeed(t *testing.T) {
-	t.Parallel()
-	p := &patchProvider{random: rand.New(rand.NewPCG(1, 2)), values: map[string]map[string]any{}}
-	for len(p.values) < 4 {
-		p.change()
-	}
-	server := httptest.NewServer(p)
-	t.Cleanup(server.Close)
-	const program = `transform: 'if $event == "whole" then (.[] | {key: .k, data: .}) else .patch | {key: .k, data: ., merge: true} end'`
-	feed := func(topic, settings string) string {
-		return fmt.Sprintf("url: %q, retry: 50ms, name: %s, topic: %s, %s", server.URL, ownedByR1(topic), topic, settings)
-	}
-	topics := []string{"replayed", "restated", "mapped"}
-	s := newClusterStage(t, 3, withFeeds(t,
-		feed(topics[0], "resume: after, "+program), feed(topics[1], "resume: none, "+program),
-		feed(topics[2], `resume: after, each: "*", event_key: "{k}", updates: merge`)))
-	pulling := func(want int, names ...string) {
-		t.Helper()
-		eventually(t, fmt.Sprint(names, " pull"), func() (string, bool) {
+	inVirtualTime(t, func(t *testing.T) {
+		p := &patchProvider{random: rand.New(rand.NewPCG(1, 2)), values: map[string]map[string]any{}}
+		for len(p.values) < 4 {
 			p.change()
-			open := 0.0
+		}
+		server := serverFor(t, "127.0.0.1:0", p)
+		t.Cleanup(server.Close)
+		const program = `transform: 'if $event == "whole" then (.[] | {key: .k, data: .}) else .patch | {key: .k, data: ., merge: true} end'`
+		feed := func(topic, settings string) string {
+			return fmt.Sprintf("url: %q, retry: 50ms, name: %s, topic: %s, %s", server.URL, ownedByR1(topic), topic, settings)
+		}
+		topics := []string{"replayed", "restated", "mapped"}
+		s := newClusterStage(t, 3, withFeeds(t,
+			feed(topics[0], "resume: after, "+program), feed(topics[1], "resume: none, "+program),
+			feed(topics[2], `resume: after, each: "*", event_key: "{k}", updates: merge`)))
+		pulling := func(want int, names ...string) {
+			t.Helper()
+			eventually(t, fmt.Sprint(names, " pull"), func() (string, bool) {
+				p.change()
+				open := 0.0
+				for _, name := range names {
+					open += s.member(name).count("freshet_origin_open_streams")
+				}
+				return "", int(open) == want
+			})
+			for range 50 {
+				p.change()
+				time.Sleep(2 * time.Millisecond)
+			}
+		}
+		agree := func(names ...string) {
+			t.Helper()
 			for _, name := range names {
-				open += s.member(name).count("freshet_origin_open_streams")
-			}
-			return "", int(open) == want
-		})
-		for range 50 {
-			p.change()
-			time.Sleep(2 * time.Millisecond)
-		}
-	}
-	agree := func(names ...string) {
-		t.Helper()
-		for _, name := range names {
-			for _, topic := range topics {
-				eventually(t, topic+" at "+name, func() (string, bool) {
-					got, partial := stateValues(s.member(name).url + "/events/" + topic)
-					want := maps.Clone(p.values) // only this goroutine changes them
-					return fmt.Sprint(got, partial, " want ", want), !partial && reflect.DeepEqual(got, want)
-				})
+				for _, topic := range topics {
+					eventually(t, topic+" at "+name, func() (string, bool) {
+						got, partial := stateValues(s.member(name), topic)
+						want := maps.Clone(p.values) // only this goroutine changes them
+						return fmt.Sprint(got, partial, " want ", want), !partial && reflect.DeepEqual(got, want)
+					})
+				}
 			}
 		}
-	}
-	pulling(3, "r1")
-	agree("r1", "r2", "r3")
-	s.net.Partition([]string{"r1"}, []string{"r2", "r3"})
-	pulling(3, "r2", "r3")
-	s.net.Heal()
-	pulling(3, "r1", "r2", "r3")
-	agree("r1", "r2", "r3")
-	pulling(3, "r1")
-	s.member("r1").kill()
-	pulling(3, "r2", "r3")
-	agree("r2", "r3")
+		pulling(3, "r1")
+		agree("r1", "r2", "r3")
+		s.net.Partition([]string{"r1"}, []string{"r2", "r3"})
+		pulling(3, "r2", "r3")
+		s.net.Heal()
+		pulling(3, "r1", "r2", "r3")
+		agree("r1", "r2", "r3")
+		pulling(3, "r1")
+		s.member("r1").kill()
+		pulling(3, "r2", "r3")
+		agree("r2", "r3")
+	})
 }
 
 // stateValues returns the decoded values of a topic's state.
-func stateValues(url string) (values map[string]map[string]any, partial bool) {
-	resp, err := http.Get(url + "?from=state&format=json")
+func stateValues(at *member, topic string) (values map[string]map[string]any, partial bool) {
+	resp, err := at.stage.client.Get(at.url + "/events/" + topic + "?from=state&format=json")
 	if err != nil {
 		return nil, true
 	}
