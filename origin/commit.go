@@ -21,7 +21,7 @@ type batch struct {
 	place  string         // the id to resume from when all are committed
 
 	refreshes bool // its events only repeat values, so they do not show that the origin is alive
-	hasNews   bool // not all of its events are echoes
+	hasNews   bool // not all of its events are echoes or revived keys
 }
 
 type group struct {

@@ -79,6 +79,7 @@ func (p *pull) reconcileChanges(topic string, items []sse.Event, state State, sc
 	outdated := State{Events: state.Events[:state.Outdated]}.values()
 	previous := byKeyHash(p.polls.previous[topic])
 	crowded := whole && (state.Partial || len(held)+len(last) > state.MaxKeys) // reconcileKeys makes room first
+	lastListed := p.lastListed(topic, previous, state)
 	var values []sse.Event
 	for i, e := range items {
 		old, known := held[e.Key]
@@ -96,10 +97,17 @@ func (p *pull) reconcileChanges(topic string, items []sse.Event, state State, sc
 			values = append(values, e)
 			changes = isOutdated && !scope.lossy || !crowded && (!known || old.Remove || !sameValue(old, e))
 		}
-		if changes {
-			p.add(topic, e)
-			state.Events = append(state.Events, e)
+		if !changes {
+			continue
 		}
+		before, wasListed := lastListed[hashKey(e.Key)]
+		hasExpired := wasListed && !known && e.Key != "" && !e.Remove
+		if hasExpired && sameValue(before, e) {
+			p.addRevived(topic, e)
+		} else {
+			p.add(topic, e)
+		}
+		state.Events = append(state.Events, e)
 	}
 	if whole {
 		p.reconcileKeys(topic, values, state, scope)

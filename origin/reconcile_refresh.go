@@ -2,6 +2,8 @@ package origin
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"freshet/origin/sse"
@@ -23,6 +25,28 @@ func (s *Source) keyTTL(topic string) time.Duration {
 type refreshRound struct {
 	began time.Time
 	keys  map[string]bool
+}
+
+// lastListed returns, by hashKey, the values of keys that may have expired since the origin last listed them.
+// previous has the items of the previous poll. A successor takes the topic's log instead, in which an expiry
+// has the key's last value.
+func (p *pull) lastListed(topic string, previous map[uint64]sse.Event, state State) map[uint64]sse.Event {
+	if p.source.Updates == "" || p.source.keyTTL(topic) == 0 {
+		return nil
+	}
+	if p.polls.previous == nil {
+		return byKeyHash(slices.Collect(state.Log))
+	}
+	listed := maps.Clone(previous)
+	maps.DeleteFunc(listed, func(_ uint64, e sse.Event) bool { return e.Remove })
+	return listed
+}
+
+// addRevived adds an unchanged item whose key has expired for lack of polls. Like a refresh, it is no news.
+func (p *pull) addRevived(topic string, e sse.Event) {
+	hadNews := p.batch.hasNews
+	p.add(topic, e)
+	p.batch.hasNews = hadNews
 }
 
 // flushWithRefreshes commits a poll's changes, and then those of its other items that are due.
