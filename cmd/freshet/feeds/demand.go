@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"freshet/cluster"
 	"freshet/cluster/agree"
 	"freshet/origin"
@@ -39,7 +41,8 @@ type demand struct {
 
 	learnWaits func() // asks the other relays for the origins' Retry-After, before the first pull
 
-	viewing viewing
+	viewing   viewing
+	eventless *rate.Limiter // see eventlessPerDay
 
 	// Guarded by mu. Do not block while holding it.
 	mu      sync.Mutex
@@ -119,6 +122,7 @@ func newDemand(f *Feeds) *demand {
 		topics: map[string]*demandedTopic{}, refused: map[string]bool{}, answers: map[string]chan int{},
 		learnWaits: func() {},
 		viewing:    viewing{since: map[string]time.Time{}},
+		eventless:  rate.NewLimiter(rate.Every(24*time.Hour/eventlessPerDay), eventlessPerDay),
 	}
 }
 
@@ -408,7 +412,7 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	pulled := scope{p.source.Name, t.name}
 	var downSince time.Time
 	if p.source.EventTimeout > 0 {
-		p.silence = &topicSilence{silenceRecorder: silenceRecorder{log: records}}
+		p.silence = &topicSilence{silenceRecorder: silenceRecorder{log: records, eventless: d.eventless}}
 		at.LastEvent, downSince = d.timeoutStart(p, pulled, open)
 	}
 	if p.ctx.Err() != nil { // what was loaded may be incomplete
@@ -427,8 +431,8 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		open = true
-		mayLackMark := p.silence.isLoading() || d.feeds.outages.isMarked(pulled)
-		if t.open || !mayLackMark {
+		isStatusUnsettled := p.silence.isLoading() || d.feeds.outages.isMarked(pulled)
+		if t.open || !isStatusUnsettled {
 			d.answerOpen(t, p)
 			return
 		}

@@ -109,6 +109,86 @@ func TestRefreshesDoNotUnmarkAFrozenTopic(t *testing.T) {
 	})
 }
 
+func TestExpiredKeyIsNewsOnlyWithAnotherValue(t *testing.T) {
+	const feeds = `feeds: [{template: "http://o/{topic}", poll: 1s, event_key: "{k}", updates: replace, event_timeout: 20s}]`
+	for item, since := range map[string]string{`{"k":1}`: "00:00:20", `{"k":1,"n":2}`: "", `{"k":2}`: ""} {
+		play(t, feeds, func(s *stage) {
+			s.ExpireKeys(2 * time.Minute)
+			asked := s.Ask("t", "")
+			for range 40 {
+				s.Poll(`[{"k":1}]`)
+			}
+			(<-asked).Leave()
+			time.Sleep(time.Hour)
+			if keys := s.relay.Topics().CompleteLog("t").Keys(); keys != 0 {
+				t.Errorf("%d keys have not expired", keys)
+			}
+			s.origin.dropRequests()
+			s.wantFirstState(since, func() { s.Poll("[" + item + "]") })
+			s.WantState("t", item)
+		})
+	}
+}
+
+func TestKeyThatExpiredDuringAnOutageIsNoNews(t *testing.T) {
+	play(t, `feeds: [{url: "http://o/", topic: t, poll: 1s, event_key: "{k}", updates: replace, event_timeout: 20s}]`, func(s *stage) {
+		s.ExpireKeys(time.Minute)
+		l := s.Listen("t", "")
+		s.Poll(`[{"k":1}]`)
+		for range 70 {
+			s.origin.WantRequest("").Status(503)
+		}
+		s.WantState("t")
+		s.Poll(`[{"k":1}]`)
+		s.WantState("t", `{"k":1}`)
+		time.Sleep(time.Second)
+		l.WantSources("down")
+	})
+}
+
+// A successor takes a mark without a record for an older release's event_timeout.
+func TestReloadDuringAnOutageFreezesNoTopic(t *testing.T) {
+	play(t, strings.Replace(quietTemplate, "100s", "30m", 1), func(s *stage) {
+		l, p := s.openFor("t", "")
+		p.Events(1, 1)
+		l.Want("1 1")
+		l.Leave()
+		time.Sleep(time.Hour)
+		l, p = s.resumeT()
+		p.Cut()
+		time.Sleep(15 * time.Second)
+		l.WantSources("down")
+		s.origin.dropRequests()
+		s.reloadSources()
+		s.origin.WantRequest("1").Open()
+		time.Sleep(5 * time.Second)
+		l.WantSources(`"up"`)
+	})
+}
+
+// Some origins open a stream for any name.
+func TestMadeUpNamesLeaveFewRecords(t *testing.T) {
+	play(t, quietTemplate, func(s *stage) {
+		s.feeds.demand.eventless.AllowN(time.Now(), eventlessPerDay-2)
+		for _, name := range []string{"t", "a", "b", "t"} {
+			l, _ := s.openFor(name, "")
+			time.Sleep(15 * time.Second)
+			l.Leave()
+			synctest.Wait()
+		}
+		time.Sleep(time.Hour)
+		for name, want := range map[string]bool{"a": true, "b": false} {
+			log, _ := s.node.Inspect(s.t.Context(), agree.CursorLog+name)
+			if isKept := log.Ring != nil; isKept != want {
+				t.Errorf("the cursor log of %s is kept: %v, want %v", name, isKept, want)
+			}
+		}
+		if r := s.recordedSilence(); r.Silence != 30_000 {
+			t.Errorf("after two visits the record is %+v", r)
+		}
+	})
+}
+
 func TestEchoDoesNotUnmarkAFrozenTopic(t *testing.T) {
 	const feeds = `feeds: [{template: "http://o/{topic}", event_key: "{k}", updates: merge, event_timeout: 100s, idle_timeout: 1h}]`
 	const echo = "id: 2\ndata: {\"k\":1,\"echo\":1}\n\n"

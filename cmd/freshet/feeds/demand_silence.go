@@ -147,9 +147,12 @@ func (d *demand) SaveSilence(ctx context.Context, topic string, silence func() t
 	lastEvent := d.lastEvent(topic)
 	passed := silence()
 	r := silenceRecord{LastEvent: millisecondsOf(lastEvent), Silence: passed.Milliseconds()}
-	if passed >= p.source.EventTimeout {
-		since := d.feeds.outages.since(scope{p.source.Name, topic})
+	switch s := (scope{p.source.Name, topic}); {
+	case passed >= p.source.EventTimeout:
+		since := d.feeds.outages.since(s)
 		r.DownSince = cmp.Or(since, time.Now()).UnixMilli() // the pull's health may be about to report it
+	case !lastEvent.IsZero() && d.feeds.outages.isMarked(s):
+		r.Silence = max(r.Silence, 1) // without a record, a successor takes this outage for an expired event_timeout
 	}
 	p.silence.save(ctx, r)
 }

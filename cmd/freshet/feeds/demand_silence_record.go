@@ -3,6 +3,8 @@ package feeds
 import (
 	"context"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // A topic's log does not say whether anybody was watching since its last event. So a pull records how much
@@ -12,6 +14,10 @@ import (
 const (
 	silenceRecordKey   = "template-silence" // no view has this name
 	silenceLoadTimeout = 2 * time.Second    // the topic's first viewers wait meanwhile
+
+	// eventlessPerDay is how many topics without events get their first record from one relay. If the origin opens
+	// a stream for any name, strangers can make up such topics, whose cursor logs would displace publishers' topics.
+	eventlessPerDay = 1000
 )
 
 // A silenceRecord is the data of an entry in a topic's cursor log, as JSON.
@@ -29,7 +35,9 @@ func parseSilenceRecord(body []byte) (silenceRecord, bool) {
 
 // A silenceRecorder loads and saves the silenceRecord for one pull of a topic. It takes one call at a time.
 type silenceRecorder struct {
-	log      *cursorLog
+	log       *cursorLog
+	eventless *rate.Limiter // see eventlessPerDay
+
 	saved    silenceRecord // the newest in the log, as far as it is known
 	hadEvent bool          // the topic has had one
 	// isGuessed says that the record could not be read. The pull's count from saved.LastEvent is then a guess,
@@ -61,6 +69,10 @@ func (s *silenceRecorder) load(ctx context.Context, lastEvent time.Time) (_ sile
 func (s *silenceRecorder) save(ctx context.Context, r silenceRecord) {
 	s.hadEvent = s.hadEvent || r.LastEvent != 0
 	if !s.isNews(r) {
+		return
+	}
+	isFirst := s.saved == silenceRecord{}
+	if isFirst && !s.hadEvent && !s.eventless.Allow() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, topicRecordPause)

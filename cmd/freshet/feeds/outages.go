@@ -77,6 +77,7 @@ type outages struct {
 	silent   map[scope]bool      // those of pulled that are down only for their event_timeout
 	leases   map[scope]lease     // reported by any relay, this one too
 	expected map[scope]lease     // see expect
+	clearing map[scope]bool      // the round under way reports them as up again
 	next     *round              // nil = the next round is not planned yet
 	busy     chan struct{}       // closed at the next change; nil = nobody waits
 }

@@ -26,12 +26,27 @@ func (o *outages) run(ctx context.Context, broadcast func([]report)) {
 			repeated = time.Now()
 		}
 		reports := o.due(repeat, r.urgent)
+		o.setClearing(reports)
 		o.accept(reports)
 		o.show()
 		broadcast(reports)
+		o.setClearing(nil)
 		close(r.done)
 		o.awaitTrouble(ctx)
 	}
+}
+
+// setClearing takes the reports that are under way.
+func (o *outages) setClearing(reports []report) {
+	clearing := map[scope]bool{}
+	for _, r := range reports {
+		if r.Since == 0 {
+			clearing[r.scope] = true
+		}
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.clearing = clearing
 }
 
 // awaitRound returns the next round when it begins, or nil when ctx ends.
@@ -70,14 +85,14 @@ func (o *outages) hurry(s scope) *round {
 	return r
 }
 
-// isMarked reports whether viewers are told of an outage of a pull at this relay, or will be in the next round.
+// isMarked reports whether any relay may tell viewers of an outage of a pull at this relay, now or after the next round.
 func (o *outages) isMarked(s scope) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	_, isReported := o.leases[s]
 	since := o.pulled[s]
 	isDue := !since.IsZero() && time.Since(since) >= outageDelay
-	return isReported || isDue
+	return isReported || isDue || o.clearing[s]
 }
 
 // awaitShown returns when the relays show the status of a pull at this relay, or ctx ends. A relay of a release
