@@ -17,6 +17,7 @@
 // the rate of attempts. After a response that has only Changed, the wait is at least 1.5 times the base,
 // or changedWait if that is less. Each topic of a template has its own backoff, which new subscribers do
 // not reset. With [Rules.IsPrompt], the clean end of a response that lasted [LastingTime] brings no wait.
+// If the event timeout closes a connection before it has lasted, the wait grows only until it makes up for that.
 //
 // A long poll may hold its header until it has an event, so its connections never stand. Its answer is a
 // response that ends cleanly within SettleTime, and has Advanced or was awaited for LastingTime. The pull
@@ -431,11 +432,29 @@ func (h *state) planAttempt(now time.Time, last link, err error, random func(n i
 		return h.Poll, false
 	case progressed && last.progress == Changed && !lasted:
 		return max(a.backoff.Next(random), min(a.backoff.Base*3/2, changedWait)), served
-	case a.backoff.Failures == 0:
-		return a.backoff.Next(random), served
+	case open && !lasted && h.starved != nil && errors.Is(err, h.starved):
+		return a.waitAfterSilence(h.lasting()-now.Sub(last.opened), random), served
+	}
+	return a.nextWait(random), served
+}
+
+func (a *attempts) nextWait(random func(n int64) int64) time.Duration {
+	if a.backoff.Failures == 0 {
+		return a.backoff.Next(random)
 	}
 	// Full jitter would put no bound on the rate of attempts.
-	return a.backoff.Next(func(n int64) int64 { return n/2 + random(n-n/2) }), served
+	return a.backoff.Next(func(n int64) int64 { return n/2 + random(n-n/2) })
+}
+
+// waitAfterSilence is nextWait for a connection that the event timeout has closed, untilLasted before it
+// would have lasted. Once the wait makes up for that, the connection counts as one that has lasted.
+func (a *attempts) waitAfterSilence(untilLasted time.Duration, random func(n int64) int64) time.Duration {
+	if wait := a.nextWait(random); wait < untilLasted {
+		return wait
+	}
+	a.backoff.Succeeded()
+	a.flaps = 0
+	return max(a.nextWait(random), untilLasted)
 }
 
 func (h *state) lasting() time.Duration {

@@ -53,3 +53,32 @@ func TestBackoff(t *testing.T) {
 		t.Errorf("%v with an enormous base", d)
 	}
 }
+
+// A short event timeout neither lets the backoff grow, nor makes more than 15 attempts a minute.
+func TestEventTimeoutKeepsTheBackoffShort(t *testing.T) {
+	const base = 2 * time.Second
+	jitters := map[string]func(int64) int64{
+		"least": func(int64) int64 { return 0 },
+		"most":  func(n int64) int64 { return n - 1 },
+	}
+	for name, jitter := range jitters {
+		for _, timeout := range []time.Duration{time.Millisecond, time.Second, 4 * time.Second, 8 * time.Second} {
+			now := time.Unix(1, 0)
+			h := newState(now, Rules{Idle: 45 * time.Second, Event: timeout, URLs: 1}, Backoff{Base: base, Most: 30 * time.Second})
+			var attempts []time.Time
+			for i := range 50 {
+				attempts = append(attempts, now)
+				if i >= 15 && now.Sub(attempts[i-15]) < time.Minute {
+					t.Fatalf("timeout %v, %s jitter: 16 attempts in %v", timeout, name, now.Sub(attempts[i-15]))
+				}
+				h.connected(now)
+				now = now.Add(timeout)
+				wait, _ := h.ended(now, h.tick(now), jitter)
+				if most := max(base, LastingTime-timeout); wait > most {
+					t.Fatalf("timeout %v, %s jitter: wait %d is %v, want at most %v", timeout, name, i, wait, most)
+				}
+				now = now.Add(wait)
+			}
+		}
+	}
+}
