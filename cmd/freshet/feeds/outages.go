@@ -80,6 +80,10 @@ type outages struct {
 	clearing map[scope]bool      // the round under way reports them as up again
 	next     *round              // nil = the next round is not planned yet
 	busy     chan struct{}       // closed at the next change; nil = nobody waits
+
+	// Guarded by mu too; see notePause.
+	ranAt     time.Time // when this relay was last seen to run; zero = no rounds are being made
+	heldUntil time.Time // until then, only urgent reports are sent
 }
 
 // set notes the health of a pull at this relay.
@@ -166,8 +170,12 @@ func (o *outages) down() (n float64) {
 func (o *outages) due(repeat bool, urgent map[scope]bool) (reports []report) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.notePause()
+	o.ranAt = time.Now()
+	isHolding := o.ranAt.Before(o.heldUntil)
 	for s, since := range o.pulled {
 		switch _, reported := o.leases[s]; {
+		case isHolding && !urgent[s]:
 		case since.IsZero() && reported:
 			reports = append(reports, report{s, 0})
 		case since.IsZero():
@@ -209,6 +217,7 @@ func (o *outages) answer(_ context.Context, reports []report) (bool, error) {
 func (o *outages) current() map[scope]lease {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.notePause()
 	maps.DeleteFunc(o.leases, func(_ scope, l lease) bool { return time.Now().After(l.until) })
 	return maps.Clone(o.leases)
 }

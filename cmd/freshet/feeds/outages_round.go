@@ -119,6 +119,9 @@ func (o *outages) awaitTrouble(ctx context.Context) {
 		trouble = trouble || !since.IsZero()
 	}
 	o.busy = busy
+	if !trouble {
+		o.ranAt = time.Time{} // this wait is no pause
+	}
 	o.mu.Unlock()
 	if !trouble {
 		select {
