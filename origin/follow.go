@@ -119,6 +119,15 @@ func (s *Source) SetWatched(topic string, isWatched bool) {
 	}
 }
 
+// SetPolled replaces SetWatched when a topic's last viewer has left right after it was served, as a client that polls
+// does. EventTimeout keeps running. But if there was an event since that viewer came, it may have come for that alone,
+// so the time after it counts only once another poll follows.
+func (s *Source) SetPolled(topic string, came time.Time) {
+	if monitor, ok := s.following.Load(topic); ok {
+		monitor.(*health.Monitor).SetPolled(came)
+	}
+}
+
 // ResumesFromEvents reports whether the origin can resume after an id that subscribers have seen.
 // That is not so with a Mapper, a Transform or merging, or if the origin never replays.
 func (s *Source) ResumesFromEvents() bool {

@@ -79,6 +79,7 @@ type demandedTopic struct {
 	status  int                  // if over: the origin's answer; SourceOpen = it was open before
 	unused  time.Time            // since when no relay wants it; zero = a relay does, or its pull is being stopped
 	expiry  *time.Timer          // calls expire
+	visit   visit
 
 	newest *topicPull // the last one that was started; nil = none
 	active *topicPull // the one that brings events; newest begins when it has ended
@@ -252,6 +253,7 @@ func (d *demand) Wanted(topic, from, id string, known bool) {
 	t.source = source
 	if len(t.wanters) == 0 {
 		t.expiry.Reset(d.lease)
+		t.visit = visit{began: time.Now(), served: time.Now()}
 		d.tellWatched(t)
 	}
 	t.wanters[from] = time.Now().Add(d.lease)
@@ -303,14 +305,14 @@ func (d *demand) expire(t *demandedTopic) {
 }
 
 // release stops the pull of a topic that no relay wants, and forgets the topic when the pull has ended. A pull that has
-// brought events continues for linger. The caller holds mu.
+// brought events, or that counts the silence after a poll, continues for linger. The caller holds mu.
 func (d *demand) release(t *demandedTopic) {
 	if len(t.wanters) > 0 || d.topics[t.name] != t {
 		return
 	}
 	if t.pulled() && d.running() {
-		if t.begun && t.unused.IsZero() {
-			t.unused = time.Now()
+		if t.unused.IsZero() && (t.begun || t.wasPolled()) {
+			t.unused, t.visit.isPoll = time.Now(), t.wasPolled()
 			d.tellWatched(t)
 		}
 		if left := time.Until(t.unused.Add(d.linger)); left > 0 {
@@ -414,6 +416,9 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	if p.source.EventTimeout > 0 {
 		p.silence = &topicSilence{silenceRecorder: silenceRecorder{log: records, eventless: d.eventless}}
 		at.LastEvent, downSince = d.timeoutStart(p, pulled, open)
+		if newest == "" { // an empty topic would be dropped between two polls
+			defer d.cursors.Hold(sse.LogName(t.name)).Release()
+		}
 	}
 	if p.ctx.Err() != nil { // what was loaded may be incomplete
 		return 0
@@ -471,6 +476,9 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 // answerOpen lets the relays serve their subscribers. The caller holds mu.
 func (d *demand) answerOpen(t *demandedTopic, p *topicPull) {
 	if p.ctx.Err() == nil {
+		if !t.open {
+			t.visit.served = time.Now()
+		}
 		t.open = true
 		d.answer(t, cluster.SourceOpen)
 	}

@@ -54,6 +54,22 @@ type viewing struct {
 	since map[string]time.Time // by topic, since when this relay has had viewers
 }
 
+// pollTime is the longest visit that counts as a poll. A topic's owner does not learn how its viewers read it.
+const pollTime = time.Second
+
+// A visit is a time in which some relay wants a topic without a break.
+type visit struct {
+	began  time.Time
+	served time.Time // began, or when the topic opened after that
+	isPoll bool      // it has ended within pollTime of served, so its viewer stays one while the pull lingers
+	isTold bool      // the pull knows that
+}
+
+// wasPolled reports whether the visit that ends now is a poll for event_timeout. The caller holds mu.
+func (t *demandedTopic) wasPolled() bool {
+	return t.newest.source.EventTimeout > 0 && t.open && time.Since(t.visit.served) < pollTime
+}
+
 // watchedFor answers watchedQuestion.
 func (d *demand) watchedFor(_ context.Context, topic string) (time.Duration, error) {
 	d.mu.Lock()
@@ -168,8 +184,14 @@ func (d *demand) tellWatched(t *demandedTopic) {
 		d.viewing.telling.Lock()
 		defer d.viewing.telling.Unlock()
 		d.mu.Lock()
-		isWatched := len(t.wanters) > 0
+		isWatched, last := len(t.wanters) > 0, t.visit
+		t.visit.isTold = last.isPoll
 		d.mu.Unlock()
-		source.SetWatched(t.name, isWatched)
+		switch {
+		case !last.isPoll:
+			source.SetWatched(t.name, isWatched)
+		case !last.isTold:
+			source.SetPolled(t.name, last.began)
+		}
 	})
 }

@@ -192,3 +192,57 @@ func TestEventTimeoutPausesWithoutKeys(t *testing.T) {
 		})
 	}
 }
+
+// serveFrozen answers each request of a pull, and sends first on the first connection only.
+func (o *puppetOrigin) serveFrozen(first string) {
+	go func() {
+		for text := first; ; text = "" {
+			select {
+			case p := <-o.requests:
+				p.Open().Send(text)
+			case <-o.t.Context().Done():
+				return
+			}
+		}
+	}()
+}
+
+func TestPollsAreViewers(t *testing.T) {
+	const event, bareID = "id: 1\ndata: 1\n\n", "id: 0\n\n"
+	for name, c := range map[string]struct {
+		first         string
+		every, marked time.Duration
+	}{
+		"within linger":                 {event, 20 * time.Second, 120 * time.Second},
+		"within linger, without events": {bareID, 20 * time.Second, 120 * time.Second},
+		"beyond linger":                 {event, time.Minute, 5 * time.Minute},
+		"beyond linger, without events": {bareID, time.Minute, 4 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, quietTemplate, func(s *stage) {
+				s.origin.serveFrozen(c.first)
+				for at := time.Duration(0); at <= c.marked+c.every; at += c.every {
+					state := <-s.askState()
+					if isDown := strings.Contains(state, `"down"`); isDown != (at >= c.marked) {
+						t.Errorf("the mark is due at %v; the poll at %v got %s", c.marked, at, state)
+					}
+					time.Sleep(c.every)
+				}
+			})
+		})
+	}
+}
+
+func TestLingerBetweenStreamsDoesNotCount(t *testing.T) {
+	for _, visit := range []time.Duration{0, 5 * time.Second} {
+		play(t, quietTemplate, func(s *stage) {
+			l, p := s.openFor("t", "")
+			p.Events(1, 1)
+			l.Want("1 1")
+			time.Sleep(visit)
+			l.Leave()
+			time.Sleep(25 * time.Second)
+			s.Listen("t", "1").wantDownAfter(100*time.Second - visit)
+		})
+	}
+}

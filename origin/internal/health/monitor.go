@@ -59,6 +59,11 @@ func (m *Monitor) SetWatched(isWatched bool) {
 	m.update(func(h *state, now time.Time) { h.setWatched(now, isWatched) })
 }
 
+// SetPolled says that a viewer that came at that time has left at once. Any goroutine may call it.
+func (m *Monitor) SetPolled(came time.Time) {
+	m.update(func(h *state, now time.Time) { h.setPolled(now, came) })
+}
+
 // update gives the state an input, and acts on the result.
 func (m *Monitor) update(input func(h *state, now time.Time)) {
 	m.mu.Lock()

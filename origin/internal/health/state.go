@@ -102,10 +102,11 @@ type state struct {
 	// What outlasts a connection.
 	lastEvent     time.Time // or the start of the first pull; moved on by time without viewers or keys
 	unwatchedAt   time.Time // since when there have been no viewers or keys, which pauses the event timeout; zero = there are
+	newsAt        time.Time // of this pull's last event; zero = it has committed none
+	awaitsPoll    bool      // the last pause counts after all if a poll follows
 	starved       error     // set after the event timeout, until the next event
 	unmappedSince time.Time // of the first unmappable message since the last event
 	unmappable    error     // set after the unmapped timeout
-	hasEvent      bool      // this pull has committed one
 	unsubscribed  bool      // the feed has no keys, so no event is expected
 
 	isIdle bool // nor does it hold any values, so it is up whatever its connection does
@@ -161,7 +162,7 @@ func (h *state) inherit(now time.Time, silence time.Duration) {
 
 // inheritLate is inherit for a pull that is under way. It returns false if that has had an event.
 func (h *state) inheritLate(now time.Time, silence time.Duration) bool {
-	if h.hasEvent {
+	if !h.newsAt.IsZero() {
 		return false
 	}
 	if silence > h.silence(now) {
@@ -183,7 +184,18 @@ func (h *state) setWatched(now time.Time, isWatched bool) {
 	if isWatched {
 		h.lastEvent, h.unwatchedAt = now.Add(-h.silence(now)), time.Time{}
 	} else {
-		h.unwatchedAt = cmp.Or(h.unwatchedAt, now)
+		h.unwatchedAt, h.awaitsPoll = cmp.Or(h.unwatchedAt, now), false
+	}
+}
+
+// setPolled says that the last viewer has left at once. See Source.SetPolled.
+func (h *state) setPolled(now, came time.Time) {
+	h.setWatched(now, true)
+	switch {
+	case h.awaitsPoll:
+		h.lastEvent, h.awaitsPoll = h.newsAt, false
+	case !h.newsAt.Before(came):
+		h.unwatchedAt, h.awaitsPoll = now, true
 	}
 }
 
@@ -216,7 +228,7 @@ func (h *state) fetching(late bool) {
 
 func (h *state) committed(now time.Time) {
 	h.lastEvent, h.starved, h.link.suspicion = now, nil, nil
-	h.hasEvent = true
+	h.newsAt = now
 	h.works(now)
 }
 
