@@ -410,6 +410,9 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 		p.cursor = newTopicCursor(records, d.logs, p.source.Name, t.name)
 		at = p.cursor.load(p.ctx, open)
 		defer p.cursor.startRecording(p.ctx)()
+	} else if d.needsBareIDs(p.source, t.name) {
+		at = d.loadBareID(p, records, t.name, at, open)
+		defer p.cursor.startRecording(p.ctx)()
 	}
 	pulled := scope{p.source.Name, t.name}
 	var downSince time.Time
@@ -507,6 +510,7 @@ func (d *demand) commit(ctx context.Context, topic string, events []ringbuf.Entr
 		pull.cursor.noteCommit(id)
 	}
 	if err == nil && !gap {
+		pull.cursor.noteEvent()
 		pull.silence.noteEvent()
 	}
 	return id, err

@@ -60,6 +60,7 @@ type topicCursor struct {
 	topics      *topic.Set
 	feed, topic string
 	moved       chan struct{} // capacity 1
+	bare        *bareIDs      // nil = the cursor is recorded after events too
 
 	// Owned by the goroutine of the pull.
 	cursor string
@@ -135,12 +136,18 @@ func (c *topicCursor) noteCommit(id string) {
 	}
 }
 
+func (c *topicCursor) noteEvent() {
+	if c != nil && c.bare != nil {
+		c.bare.hasEvent.Store(true)
+	}
+}
+
 // noteBookmark ignores a cursor that has not moved, since the pull may be in the middle of a message.
 func (c *topicCursor) noteBookmark(b origin.Bookmark) {
 	if len(b.Cursor) > maxTopicCursor {
 		b.Cursor = ""
 	}
-	if c == nil || b.Cursor == c.cursor {
+	if c == nil || b.Cursor == c.cursor || c.bare.isOver() {
 		return
 	}
 	c.cursor = b.Cursor
@@ -173,6 +180,12 @@ func (c *topicCursor) startRecording(ctx context.Context) (stop func()) {
 }
 
 func (c *topicCursor) recordMoves(ctx context.Context) {
+	if c.bare != nil {
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Until(c.bare.from)):
+		}
+	}
 	for {
 		select {
 		case <-ctx.Done():
@@ -191,7 +204,7 @@ func (c *topicCursor) recordMoves(ctx context.Context) {
 // record commits the pending record. After an error it stays pending.
 func (c *topicCursor) record(ctx context.Context) {
 	r := c.pending.Load()
-	if r == nil {
+	if r == nil || !c.bare.allowsRecord(ctx, c.log) {
 		return
 	}
 	if err := c.log.commit(ctx, r.body()); err != nil {

@@ -5,7 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"freshet/cluster"
 	"freshet/cluster/agree"
@@ -33,6 +36,8 @@ type cursorLog struct {
 
 	holding sync.Once
 	hold    *cluster.Hold // set by holding
+
+	isAdmitted atomic.Bool // see admit
 }
 
 func newCursorLog(node cursorNode, topic string) *cursorLog {
@@ -63,6 +68,17 @@ func (l *cursorLog) await(ctx context.Context) {
 	if l.ring == nil || l.ring.Head().Seq > 0 {
 		l.keep()
 	}
+	if l.ring != nil && l.ring.Head().Seq > 0 {
+		l.isAdmitted.Store(true)
+	}
+}
+
+// admit reports whether a topic without events may have records. Only its first one counts for eventlessPerDay.
+func (l *cursorLog) admit(eventless *rate.Limiter) bool {
+	if !l.isAdmitted.Load() && eventless.Allow() {
+		l.isAdmitted.Store(true)
+	}
+	return l.isAdmitted.Load()
 }
 
 func (l *cursorLog) commit(ctx context.Context, body []byte) error {

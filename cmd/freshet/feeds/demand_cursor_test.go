@@ -194,3 +194,60 @@ func FuzzParseTopicRecord(f *testing.F) {
 		}
 	})
 }
+
+const plainTemplate = `feeds: [{name: f, template: "http://o/{topic}", idle_timeout: 1h}]`
+
+func TestTemplateResumesAfterABareID(t *testing.T) {
+	for how, replace := range map[string]func(*stage){"failover": func(s *stage) { s.replacePull("t") }, "reload": (*stage).reloadSources} {
+		t.Run(how, func(t *testing.T) {
+			play(t, plainTemplate, func(s *stage) {
+				l, p := s.openFor("t", "")
+				p.Send("id: 0\n\n")
+				time.Sleep(2 * topicRecordPause)
+				replace(s)
+				s.origin.WantRequest("0").Open().Events(1, 1)
+				l.Want("1 1")
+				time.Sleep(time.Second)
+				replace(s)
+				s.origin.WantRequest("1").Open()
+				s.WantCounted(map[string]float64{"gaps_total": 0})
+			})
+		})
+	}
+}
+
+func TestBareIDOutlastsARestart(t *testing.T) {
+	playRestart(t, plainTemplate, func(s *stage) {
+		_, p := s.openFor("t", "")
+		p.Send("event: freshet.gap\ndata: {}\n\nid: 0\n\n") // the gap keeps the topic
+		time.Sleep(2 * topicRecordPause)
+	}, func(s *stage) {
+		s.openFor("t", "0")
+		s.WantCounted(map[string]float64{"gaps_total": 0})
+	})
+}
+
+func TestFewBareIDsAreRecorded(t *testing.T) {
+	play(t, quietTemplate, func(s *stage) {
+		s.feeds.demand.eventless.AllowN(time.Now(), eventlessPerDay-2)
+		s.feeds.demand.eventless.SetLimit(1e-9) // no turn comes back
+		for _, c := range []struct {
+			topic  string
+			events int
+			isKept bool
+		}{{"lively", 1, false}, {"a", 0, true}, {"a", 0, true}, {"b", 0, true}, {"c", 0, false}} {
+			asked := s.Ask(c.topic, "")
+			p := (<-s.origin.requests).Open().Send("id: 0\n\n")
+			l := <-asked
+			p.Events(1, c.events)
+			time.Sleep(5 * time.Second)
+			log, _ := s.node.Inspect(s.t.Context(), agree.CursorLog+c.topic)
+			if isKept := log.Ring != nil && log.Ring.Head().Seq > 0; isKept != c.isKept {
+				t.Errorf("the id of %s is recorded: %v, want %v", c.topic, isKept, c.isKept)
+			}
+			time.Sleep(10 * time.Second) // a silence record takes no second turn
+			l.Leave()
+			time.Sleep(time.Minute)
+		}
+	})
+}

@@ -71,8 +71,7 @@ func (s *silenceRecorder) save(ctx context.Context, r silenceRecord) {
 	if !s.isNews(r) {
 		return
 	}
-	isFirst := s.saved == silenceRecord{}
-	if isFirst && !s.hadEvent && !s.eventless.Allow() {
+	if !s.hadEvent && !s.log.admit(s.eventless) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, topicRecordPause)

@@ -60,6 +60,15 @@ func (n *puppetOwner) WantSaid(want ...string) {
 	}
 }
 
+// emptyCursors is a cluster whose cursor logs stay empty.
+type emptyCursors struct{}
+
+func (emptyCursors) Hold(string) *cluster.Hold                         { return nil }
+func (emptyCursors) CommitBatch(context.Context, []ringbuf.Submission) {}
+func (emptyCursors) Inspect(context.Context, string) (agree.Inspection, error) {
+	return agree.Inspection{Ring: ringbuf.New(ringbuf.Limits{}, ringbuf.Position{Epoch: 1})}, nil
+}
+
 // playTemplate tells a story of topics below live/.
 func playTemplate(t *testing.T, tell func(t *testing.T, c *demand, n *puppetOwner, o *puppetOrigin)) {
 	t.Helper()
@@ -78,6 +87,7 @@ func playTemplate(t *testing.T, tell func(t *testing.T, c *demand, n *puppetOwne
 		all.configured.Store(&configured{templates: []*origin.Source{source}})
 		c := newDemand(all)
 		c.join(n, r)
+		c.cursors = emptyCursors{}
 		if err := c.connect(source); err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,68 @@
+package feeds
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"freshet/origin"
+	"freshet/ringbuf"
+)
+
+// Where events keep the origin's ids, a topic's log says where to resume, but only from its first event on. Until
+// then, a topicCursor records the ids that come without one.
+
+// bareIDs is what such a topicCursor has beside the others.
+type bareIDs struct {
+	eventless *rate.Limiter // see eventlessPerDay
+	from      time.Time     // no record is written before, since most topics have an event by then
+	hasEvent  atomic.Bool
+}
+
+// isOver reports whether the topic's log has taken over. b may be nil.
+func (b *bareIDs) isOver() bool { return b != nil && b.hasEvent.Load() }
+
+// allowsRecord reports whether a record may be written to a log. b may be nil.
+func (b *bareIDs) allowsRecord(ctx context.Context, log *cursorLog) bool {
+	if b == nil {
+		return true
+	}
+	if b.isOver() || time.Now().Before(b.from) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, silenceLoadTimeout)
+	defer cancel()
+	log.newest(ctx, topicRecordKey) // a log that has records is admitted
+	return log.admit(b.eventless)
+}
+
+// needsBareIDs reports whether only a record can say where a topic resumes, although its events could.
+func (d *demand) needsBareIDs(source *origin.Source, topic string) bool {
+	if !source.ResumesFromEvents() {
+		return false
+	}
+	if ring := d.logs.CompleteLog(topic); ring != nil {
+		return ring.LastEvent().IsZero()
+	}
+	newest, _ := d.logs.Newest(topic)
+	return newest == ""
+}
+
+// loadBareID gives a pull its topicCursor, and returns where it resumes. viewers has the first viewer's id, if
+// the topic's log cannot serve that.
+func (d *demand) loadBareID(p *topicPull, log *cursorLog, topic string, viewers origin.Bookmark, wasOpen bool) origin.Bookmark {
+	p.cursor = newTopicCursor(log, d.logs, p.source.Name, topic)
+	p.cursor.bare = &bareIDs{eventless: d.eventless, from: time.Now().Add(topicRecordPause)}
+	if _, err := ringbuf.ParsePosition(viewers.Cursor); viewers.Cursor != "" && err != nil {
+		return viewers // an id of the origin, which may be older than the record
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, silenceLoadTimeout)
+	defer cancel()
+	recorded := p.cursor.load(ctx, wasOpen)
+	if recorded.Cursor == "" || !d.lastEvent(topic).IsZero() { // the log may have come meanwhile
+		return viewers
+	}
+	return recorded
+}
