@@ -210,21 +210,22 @@ func (o *puppetOrigin) serveFrozen(first string) {
 func TestPollsAreViewers(t *testing.T) {
 	const event, bareID = "id: 1\ndata: 1\n\n", "id: 0\n\n"
 	for name, c := range map[string]struct {
-		first         string
-		every, marked time.Duration
+		first            string
+		every            time.Duration
+		earliest, latest time.Duration // of the first poll with the mark
 	}{
-		"within linger":                 {event, 20 * time.Second, 120 * time.Second},
-		"within linger, without events": {bareID, 20 * time.Second, 120 * time.Second},
-		"beyond linger":                 {event, time.Minute, 5 * time.Minute},
-		"beyond linger, without events": {bareID, time.Minute, 4 * time.Minute},
+		"within linger":                 {event, 20 * time.Second, 2 * time.Minute, 2 * time.Minute},
+		"within linger, without events": {bareID, 20 * time.Second, 2 * time.Minute, 2 * time.Minute},
+		"beyond linger":                 {event, time.Minute, 4 * time.Minute, 5 * time.Minute}, // the event races the first poll
+		"beyond linger, without events": {bareID, time.Minute, 4 * time.Minute, 4 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			play(t, quietTemplate, func(s *stage) {
 				s.origin.serveFrozen(c.first)
-				for at := time.Duration(0); at <= c.marked+c.every; at += c.every {
+				for at := time.Duration(0); at <= c.latest+c.every; at += c.every {
 					state := <-s.askState()
-					if isDown := strings.Contains(state, `"down"`); isDown != (at >= c.marked) {
-						t.Errorf("the mark is due at %v; the poll at %v got %s", c.marked, at, state)
+					if isDown := strings.Contains(state, `"down"`); isDown && at < c.earliest || !isDown && at >= c.latest {
+						t.Errorf("the mark is due from %v to %v; the poll at %v got %s", c.earliest, c.latest, at, state)
 					}
 					time.Sleep(c.every)
 				}
