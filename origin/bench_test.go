@@ -164,7 +164,7 @@ func BenchmarkSource(b *testing.B) {
 			b.Fatal(err)
 		}
 		p.reader = readerOf(body)
-		if err := p.read(b.Context(), b.Context()); err != io.EOF || sink.n != n {
+		if err := p.read(b.Context(), b.Context(), nil); err != io.EOF || sink.n != n {
 			b.Fatal(err, sink.n)
 		}
 		pulling += time.Since(start)

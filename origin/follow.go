@@ -23,9 +23,10 @@ var (
 // has stopped, if that event is still the Log's newest. Otherwise it resumes from the place at, else from the Log's
 // newest event.
 //
-// It calls opened whenever a stream of the topic opens; if that begins with a state (a poll, a Snapshot), when the
-// state is committed or two seconds have passed without one, perhaps on another goroutine. After network trouble, 5xx and answers that are not an event
-// stream, it tries again.
+// It calls opened, perhaps on another goroutine, whenever a stream of the topic has opened and what it begins with is
+// committed. For a state (a poll, a Snapshot) it waits up to two seconds. A replay counts as over when the stream has
+// been quiet for 30 ms, has been read for 250 ms, or ends. After network trouble, 5xx and answers that are not an
+// event stream, it tries again.
 //
 // Before the first call of opened, Follow can return a *StatusError with the origin's answer: 204 says that the topic
 // has ended; 400, 401, 403, 404 and 410 refuse it. For MissFor, later calls return the same answer without asking the
@@ -73,10 +74,7 @@ func (s *Source) FollowFrom(ctx context.Context, topic string, at Bookmark, open
 	if s.demand.count() == 1 { // nobody has waited for an event so far
 		s.lastEvent.Store(steady.Now())
 	}
-	p.opened = func() {
-		s.demand.hit(topic, time.Now())
-		opened()
-	}
+	p.opened = opened
 	stopSaving := p.startSavingSilence(ctx)
 	err := p.run(ctx)
 	stopSaving()

@@ -230,17 +230,13 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		return err
 	}
 	p.beginTransform(ctx, resume != "")
-	// Subscribers wait for the first state if one must come, since an empty one would look complete.
-	whenUp := p.opened
-	if whenUp != nil && p.source.can.Poll == 0 && (p.source.Snapshot == "" || resume != "") && !p.reader.isWaiting() {
-		whenUp = nil
-		p.opened()
-	}
+	opening, whenUp := p.newOpening(resume != "")
 	p.health.Connected(disconnect, whenUp)
 	if _, isHTTP := p.source.transport.(HTTPStream); isHTTP {
 		p.health.Awaited(awaited)
 	}
-	err = p.read(ctx, connection)
+	err = p.read(ctx, connection, opening)
+	opening.finish()
 	if p.reader.isWaiting() {
 		p.health.Stalled(health.LoginFailed)
 	}

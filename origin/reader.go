@@ -31,7 +31,7 @@ type Reader interface {
 
 // read delivers the messages of a connection until it ends. Commits run under ctx, so that the end
 // of the connection leaves none in doubt.
-func (p *pull) read(ctx, connection context.Context) error {
+func (p *pull) read(ctx, connection context.Context, opening *opening) error {
 	r := p.reader
 	p.followReader() // a log knows its place before the first message
 	for {
@@ -42,6 +42,7 @@ func (p *pull) read(ctx, connection context.Context) error {
 		if err != nil {
 			return cmp.Or(context.Cause(connection), err)
 		}
+		opening.noteReceived()
 		p.health.Received()
 		p.beginRound(messages, waited)
 		p.fetches.waitedFor(waited)
@@ -69,6 +70,7 @@ func (p *pull) read(ctx, connection context.Context) error {
 			p.caughtUp(backlogPause)
 		}
 		p.health.Handled(size > 0, p.fetches.catchUpTime())
+		opening.noteCommitted()
 	}
 }
 

@@ -45,7 +45,13 @@ type wantState struct {
 	sent     instant
 	answered bool // it has answered since
 	known    bool // an owner has answered that the origin has the topic
+
+	heldUntil instant // that answer waits until then, and until the log is complete; zero: it does not wait
 }
+
+// parentLag is how much later than the owner's answer its earlier events may arrive by way of a parent. The parent is
+// in this relay's region.
+const parentLag = 30 * time.Millisecond
 
 // Want has the topic's owner pull it from the origin, until Unwant. Sourced tells what the origin says, once or more. The topic should be
 // open.
@@ -96,6 +102,7 @@ func (r *Relay) Source(now time.Time, name, to string, status uint64) {
 // ends.
 func (r *Relay) requestPull(t *topic) {
 	if w := t.want; w != nil {
+		r.releaseAnswer(t)
 		to := t.source()
 		switch {
 		case t.role == owner:
@@ -149,6 +156,30 @@ func (r *Relay) onSourced(t *topic, from string, m Sourced) {
 		return
 	}
 	w.answered = true
-	w.known = w.known || m.Status == 0
+	if m.Status == 0 && !w.known {
+		w.known, w.heldUntil = true, r.now
+		if t.role == follower && t.up.parent != from {
+			w.heldUntil = r.now.Add(parentLag)
+		}
+	}
+	if m.Status == 0 && !w.heldUntil.IsZero() {
+		r.releaseAnswer(t)
+		return
+	}
 	r.decide(m)
+}
+
+// releaseAnswer tells this process that the topic is open, once the events that the owner committed before its answer
+// are here. The standby and the owner's own followers get them ahead of the answer, on the same link, unless they are
+// still copying the log.
+func (r *Relay) releaseAnswer(t *topic) {
+	w := t.want
+	switch {
+	case w.heldUntil.IsZero() || !r.complete(t):
+	case r.now.Before(w.heldUntil):
+		r.at(t, w.heldUntil)
+	default:
+		w.heldUntil = 0
+		r.decide(Sourced{Topic: Topic(t.name)})
+	}
 }

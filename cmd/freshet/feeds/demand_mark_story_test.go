@@ -27,8 +27,8 @@ func (s *stage) askState() <-chan string {
 	return answered
 }
 
-// wantFirstState lets connect answer the pull for a first viewer, whose response must come at once. since is
-// the mark's time of day; "" = there is no mark.
+// wantFirstState lets connect answer the pull for a first viewer, whose response must follow the replay at once.
+// since is the mark's time of day; "" = there is no mark.
 func (s *stage) wantFirstState(since string, connect func()) {
 	s.t.Helper()
 	time.Sleep(outageTick / 2)
@@ -40,7 +40,7 @@ func (s *stage) wantFirstState(since string, connect func()) {
 	if since == "" {
 		isRight = strings.Contains(state, `"events"`) && !strings.Contains(state, `"down"`)
 	}
-	if waited := time.Since(connected); !isRight || waited > 10*time.Millisecond {
+	if waited := time.Since(connected); !isRight || waited > replayQuiet+10*time.Millisecond {
 		s.t.Errorf("want the mark %q at once; after %v came %s", since, waited, state)
 	}
 }
@@ -183,7 +183,7 @@ func TestMadeUpNamesLeaveFewRecords(t *testing.T) {
 				t.Errorf("the cursor log of %s is kept: %v, want %v", name, isKept, want)
 			}
 		}
-		if r := s.recordedSilence(); r.Silence != 30_000 {
+		if r := s.recordedSilence(); r.Silence != 30_060 { // each visit began replayQuiet before its response
 			t.Errorf("after two visits the record is %+v", r)
 		}
 	})
@@ -241,7 +241,7 @@ func TestNewTopicDoesNotWaitForALateRecord(t *testing.T) {
 		began := time.Now()
 		s.wantFirstState("", func() { s.origin.WantRequest("").Open().Events(1, 1) })
 		s.openFor("quiet", "")
-		if took := time.Since(began); took > outageTick/2+lateLoadPatience+10*time.Millisecond {
+		if took := time.Since(began); took > outageTick/2+lateLoadPatience+2*replayQuiet+10*time.Millisecond {
 			t.Errorf("two new topics took %v", took)
 		}
 	})

@@ -117,6 +117,7 @@ func TestClusterTemplateLease(t *testing.T) {
 		n.WantSaid("recall live/a 7")
 		c.Wanted("live/a", "r3", "9", false)
 		p := o.WantRequest("7").Open()
+		time.Sleep(replayQuiet)
 		n.WantSaid("live/a r2 0", "live/a r3 0")
 		p.Events(8, 8)
 		if mark := <-n.marks; mark != (agree.FeedMark{Name: "live/a", Epoch: 5, Pull: 1}) {
@@ -137,6 +138,7 @@ func TestClusterTemplateLease(t *testing.T) {
 
 		c.Wanted("live/a", "r2", "8", false)
 		p = o.WantRequest("8").Open()
+		time.Sleep(replayQuiet)
 		n.WantSaid("recall live/a 8", "live/a r2 0") // this test's log is always empty
 		c.Unwanted("live/a", "r2")
 		synctest.Wait()
@@ -163,6 +165,7 @@ func TestClusterTemplateLastWord(t *testing.T) {
 		o.WantNone(time.Second)
 		c.Wanted("live/a", "r4", "", false)
 		o.WantRequest("").Open()
+		time.Sleep(replayQuiet)
 		n.WantSaid("live/a r4 0")
 		c.Wanted("live/a", "r3", "", false)
 		n.WantSaid("live/a r3 0")

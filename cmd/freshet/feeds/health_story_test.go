@@ -175,7 +175,7 @@ func TestTemplateWaitsForItsSnapshot(t *testing.T) {
 
 		asked, began := s.Ask("m/quiet?from=state", ""), time.Now()
 		s.origin.WantRequest("").Open()
-		if (<-asked).WantSources(); time.Since(began) != 2*time.Second {
+		if (<-asked).WantSources(); time.Since(began) != 2*time.Second+replayQuiet {
 			t.Errorf("waited %v for a snapshot that does not come", time.Since(began))
 		}
 	})
