@@ -34,6 +34,7 @@ type scenario struct {
 	route   *Route
 	reroute map[string]func(Place) Route // of the last Merged, by relay
 	notices []string
+	sourced []uint64          // the status of each Sourced
 	epochs  map[string]uint64 // of the last Ownership, by topic
 }
 
@@ -155,6 +156,8 @@ func (s *scenario) deliver() {
 					put(&s.reroute, name, d.Route)
 				case Notice:
 					s.notices = append(s.notices, name+" "+d.Name)
+				case Sourced:
+					s.sourced = append(s.sourced, d.Status)
 				case Ownership:
 					s.epochs[d.Topic] = d.Epoch
 				}

@@ -166,6 +166,7 @@ func (r *Relay) onSourced(t *topic, from string, m Sourced) {
 		r.releaseAnswer(t)
 		return
 	}
+	w.heldUntil = 0 // a held answer is outdated now
 	r.decide(m)
 }
 
