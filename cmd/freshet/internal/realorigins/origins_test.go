@@ -67,10 +67,11 @@ func TestRealOrigins(t *testing.T) {
 
 // A matchday is an origin with scores, and a feed of them.
 type matchday struct {
-	t      *testing.T
-	origin *server
-	gate   *gate
-	feed   string
+	t       *testing.T
+	origin  *server
+	gate    *gate
+	feed    string
+	replays bool // a reconnect loses no event
 
 	puller, other *child.Process
 	viewer        *viewer // at other
@@ -128,13 +129,19 @@ func (m *matchday) settle() {
 			m.score("b")
 			m.score("clock")
 		}
-		await(m.t, "the viewer has the newest event", func() bool { return m.viewer.has(m.scores["clock"]) })
+		hasNewest := func() bool { return m.viewer.has(m.scores["clock"]) }
+		if m.replays {
+			await(m.t, "the viewer has the newest event", hasNewest)
+		} else if !within(10*time.Second, hasNewest) {
+			return false // it fell into a reconnect, as when the feed moves to the relay that joined last
+		}
 		values, isPartial := m.viewer.state(m.t)
 		return maps.Equal(values, m.scores) && !isPartial
 	})
 }
 
 func (m *matchday) play(want outcomes, history int) {
+	m.replays = want.reconnect == exact
 	nothing := func() {}
 	m.outage("reconnect", want.reconnect, nothing, nothing)
 	m.leaveThePuller()
