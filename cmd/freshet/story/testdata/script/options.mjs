@@ -66,7 +66,9 @@ test("a token goes with the first request", async (t) => {
   const { mock } = t.mock.method(globalThis, "fetch");
   const token = t.mock.fn(async () => tokenFor(600));
   for (const options of [{ token: tokenFor(600) }, { token }, { token, login: assert.fail }]) {
-    assert.deepEqual(await firstStatus(follow(t, "private", options)), ["live", undefined]);
+    const following = follow(t, "private", options);
+    assert.deepEqual(await firstStatus(following), ["live", undefined]);
+    following.close(); // or on a busy machine, its reconnects would be counted
   }
   assert.deepEqual([mock.callCount(), token.mock.callCount()], [3, 2]);
   assert.equal((await firstStatus(follow(t, "open/a", { token: () => null })))[0], "live");
