@@ -177,8 +177,6 @@ func TestTemplateGivesUpARefusedIDWhileViewersWait(t *testing.T) {
 		o.WantRequest("7").Status(410)
 		o.WantRequest("").Open().Event("90", "x")
 		l.Want(t, "a GAP", "a 90 x")
-		time.Sleep(replayQuiet)
-		synctest.Wait()
 		if took := time.Since(began); f.opened != 1 || took > 2*time.Second {
 			t.Errorf("opened %d times, after %v", f.opened, took)
 		}

@@ -23,10 +23,9 @@ var (
 // has stopped, if that event is still the Log's newest. Otherwise it resumes from the place at, else from the Log's
 // newest event.
 //
-// It calls opened, perhaps on another goroutine, whenever a stream of the topic has opened and what it begins with is
-// committed. For a state (a poll, a Snapshot) it waits up to two seconds. A replay counts as over when the stream has
-// been quiet for 30 ms, has been read for 250 ms, or ends. After network trouble, 5xx and answers that are not an
-// event stream, it tries again.
+// It calls opened whenever a stream of the topic opens; if that begins with a state (a poll, a Snapshot), when the
+// state is committed or two seconds have passed without one, perhaps on another goroutine. After network trouble, 5xx
+// and answers that are not an event stream, it tries again.
 //
 // Before the first call of opened, Follow can return a *StatusError with the origin's answer: 204 says that the topic
 // has ended; 400, 401, 403, 404 and 410 refuse it. For MissFor, later calls return the same answer without asking the
@@ -37,13 +36,20 @@ var (
 //
 // Call Follow only once at a time for each topic. Calls for different topics can run at once.
 func (s *Source) Follow(ctx context.Context, topic string, at Place, open bool, opened func()) error {
-	return s.FollowFrom(ctx, topic, Bookmark{Place: at}, open, opened)
+	return s.follow(ctx, topic, Bookmark{Place: at}, open, opener{opened: opened})
 }
 
 // FollowFrom is Follow with more than a Place. EventTimeout goes on where the topic's previous Follow has left it,
 // or from LastEvent if that is more. A Bookmark that is Connected must come from TopicBookmarked, and the Log must
 // still have the events up to it. Unlike a viewer's id, its Cursor also counts if ResumesFromEvents is false.
+//
+// It calls opened later than Follow, and perhaps on another goroutine: when the origin's replay is committed. That
+// counts as over when the stream has been quiet for 30 ms, has been read for 250 ms, or ends.
 func (s *Source) FollowFrom(ctx context.Context, topic string, at Bookmark, open bool, opened func()) error {
+	return s.follow(ctx, topic, at, open, opener{opened: opened, awaitsReplay: true})
+}
+
+func (s *Source) follow(ctx context.Context, topic string, at Bookmark, open bool, o opener) error {
 	if err := s.setUp(); err != nil {
 		return err
 	}
@@ -74,7 +80,7 @@ func (s *Source) FollowFrom(ctx context.Context, topic string, at Bookmark, open
 	if s.demand.count() == 1 { // nobody has waited for an event so far
 		s.lastEvent.Store(steady.Now())
 	}
-	p.opened = opened
+	p.opener = o
 	stopSaving := p.startSavingSilence(ctx)
 	err := p.run(ctx)
 	stopSaving()

@@ -12,6 +12,12 @@ const (
 	replayLimit = 250 * time.Millisecond
 )
 
+// An opener says whom a pull tells of its connections, and when.
+type opener struct {
+	opened       func() // is called for each connection; nil = nobody waits for the first
+	awaitsReplay bool   // see FollowFrom
+}
+
 // An opening reports that a connection has opened, once what it begins with is committed. Until then, subscribers
 // would take an empty or old state for the current one. It never reports during a commit, however long that takes.
 // A nil one ignores the notes and finish.
@@ -28,7 +34,7 @@ type opening struct {
 	isOver bool        // finish was called
 }
 
-// newOpening returns the opening of a connection, or nil if nobody waits for it. whenUp is for the pull's health.
+// newOpening returns the opening of a connection, or nil if nobody waits for its replay. whenUp is for the pull's health.
 func (p *pull) newOpening(resumed bool) (o *opening, whenUp func()) {
 	if p.opened == nil {
 		return nil, nil
@@ -41,6 +47,12 @@ func (p *pull) newOpening(resumed bool) (o *opening, whenUp func()) {
 	begin := func() {
 		p.source.demand.hit(p.topic, time.Now())
 		o.begin()
+	}
+	if !p.awaitsReplay {
+		o, begin = nil, func() {
+			p.source.demand.hit(p.topic, time.Now())
+			p.opened()
+		}
 	}
 	owesState := isPoll || p.source.Snapshot != "" && !resumed
 	if owesState || p.reader.isWaiting() {

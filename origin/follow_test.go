@@ -73,7 +73,6 @@ func TestFollow(t *testing.T) {
 			t.Error("open before the origin answered")
 		}
 		r.Open()
-		time.Sleep(replayQuiet)
 		synctest.Wait()
 		if f.opened != 1 {
 			t.Errorf("opened %d times", f.opened)

@@ -22,7 +22,7 @@ type pull struct {
 	log    *slog.Logger
 	level  slog.Level // for log lines about normal changes
 	lag    *lag
-	opened func() // is called for each connection; nil = nobody waits for the first
+	opener
 
 	health *health.Monitor
 	saver  *silenceSaver // nil = nobody keeps its silence

@@ -216,7 +216,7 @@ func TestTemplateResumesAfterABareID(t *testing.T) {
 	}
 }
 
-func TestBareIDOutlastsARestart(t *testing.T) {
+func TestBareIDAfterAGapOutlastsARestart(t *testing.T) {
 	playRestart(t, plainTemplate, func(s *stage) {
 		_, p := s.openFor("t", "")
 		p.Send("event: freshet.gap\ndata: {}\n\nid: 0\n\n") // the gap keeps the topic
