@@ -2,6 +2,7 @@ package origin
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,7 +13,7 @@ const (
 	replayLimit = 250 * time.Millisecond
 )
 
-// An opener says whom a pull tells of its connections, and when.
+// An opener is the callback for a pull's connections, and says when to call it.
 type opener struct {
 	opened       func() // is called for each connection; nil = nobody waits for the first
 	awaitsReplay bool   // see FollowFrom
@@ -20,11 +21,13 @@ type opener struct {
 
 // An opening reports that a connection has opened, once what it begins with is committed. Until then, subscribers
 // would take an empty or old state for the current one. It never reports during a commit, however long that takes.
-// A nil one ignores the notes and finish.
+// It may be nil, and then does nothing.
 type opening struct {
 	// Static after construction.
 	report func()        // reports once, and returns only when that is done
 	limit  time.Duration // 0 = the first response is all
+
+	isReported atomic.Bool // report has returned, so later reads have nothing to note
 
 	// Guarded by mu.
 	mu     sync.Mutex
@@ -39,18 +42,22 @@ func (p *pull) newOpening(resumed bool) (o *opening, whenUp func()) {
 	if p.opened == nil {
 		return nil, nil
 	}
-	o = &opening{report: sync.OnceFunc(p.opened), limit: replayLimit}
 	isPoll := p.source.can.Poll > 0
-	if isPoll {
-		o.limit = 0
+	if p.awaitsReplay {
+		o = &opening{limit: replayLimit}
+		if isPoll {
+			o.limit = 0
+		}
+		o.report = sync.OnceFunc(func() {
+			p.opened()
+			o.isReported.Store(true)
+		})
 	}
 	begin := func() {
 		p.source.demand.hit(p.topic, time.Now())
-		o.begin()
-	}
-	if !p.awaitsReplay {
-		o, begin = nil, func() {
-			p.source.demand.hit(p.topic, time.Now())
+		if p.awaitsReplay {
+			o.begin()
+		} else {
 			p.opened()
 		}
 	}
@@ -78,7 +85,7 @@ func (o *opening) finish() { o.update(func() { o.isBusy, o.isOver = false, true 
 
 // update makes a change, and then reports, or sets the timer.
 func (o *opening) update(change func()) {
-	if o == nil {
+	if o == nil || o.isReported.Load() {
 		return
 	}
 	o.mu.Lock()
