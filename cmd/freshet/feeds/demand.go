@@ -311,8 +311,8 @@ func (d *demand) release(t *demandedTopic) {
 		return
 	}
 	if t.pulled() && d.running() {
-		if t.unused.IsZero() && (t.begun || t.wasPolled()) {
-			t.unused, t.visit.isPoll = time.Now(), t.wasPolled()
+		if isPoll := t.wasPolled(); t.unused.IsZero() && (t.begun || isPoll) {
+			t.unused, t.visit.isPoll = time.Now(), isPoll
 			d.tellWatched(t)
 		}
 		if left := time.Until(t.unused.Add(d.linger)); left > 0 {
@@ -404,7 +404,7 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	if sse.UsableID(at.Cursor) && p.source.ResumesFromEvents() {
 		d.node.SetOriginID(t.name, at.Cursor)
 	}
-	records := newCursorLog(d.cursors, t.name)
+	records := newCursorLog(d.cursors, t.name, d.eventless)
 	defer records.close()
 	if needsTopicCursors(p.source) {
 		p.cursor = newTopicCursor(records, d.logs, p.source.Name, t.name)
@@ -417,7 +417,7 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	pulled := scope{p.source.Name, t.name}
 	var downSince time.Time
 	if p.source.EventTimeout > 0 {
-		p.silence = &topicSilence{silenceRecorder: silenceRecorder{log: records, eventless: d.eventless}}
+		p.silence = &topicSilence{silenceRecorder: silenceRecorder{log: records}}
 		at.LastEvent, downSince = d.timeoutStart(p, pulled, open)
 		if newest == "" { // an empty topic would be dropped between two polls
 			defer d.cursors.Hold(sse.LogName(t.name)).Release()
@@ -439,8 +439,8 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		open = true
-		isStatusUnsettled := p.silence.isLoading() || d.feeds.outages.isMarked(pulled)
-		if t.open || !isStatusUnsettled {
+		mayBeMarked := p.silence.isLoading() || d.feeds.outages.isMarked(pulled)
+		if t.open || !mayBeMarked {
 			d.answerOpen(t, p)
 			return
 		}

@@ -5,8 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"freshet/origin"
 	"freshet/ringbuf"
 )
@@ -14,14 +12,13 @@ import (
 // Where events keep the origin's ids, a topic's log says where to resume, but only from its first event on. Until
 // then, a topicCursor records the ids that come without one.
 
-// bareIDs is what such a topicCursor has beside the others.
+// bareIDs is the additional state of such a topicCursor.
 type bareIDs struct {
-	eventless *rate.Limiter // see eventlessPerDay
-	from      time.Time     // no record is written before, since most topics have an event by then
-	hasEvent  atomic.Bool
+	from     time.Time // no record is written before, since most topics have an event by then
+	hasEvent atomic.Bool
 }
 
-// isOver reports whether the topic's log has taken over. b may be nil.
+// isOver reports whether the topic has had an event, so that its log says where to resume. b may be nil.
 func (b *bareIDs) isOver() bool { return b != nil && b.hasEvent.Load() }
 
 // allowsRecord reports whether a record may be written to a log. b may be nil.
@@ -35,10 +32,10 @@ func (b *bareIDs) allowsRecord(ctx context.Context, log *cursorLog) bool {
 	ctx, cancel := context.WithTimeout(ctx, silenceLoadTimeout)
 	defer cancel()
 	log.newest(ctx, topicRecordKey) // a log that has records is admitted
-	return log.admit(b.eventless)
+	return log.admit()
 }
 
-// needsBareIDs reports whether only a record can say where a topic resumes, although its events could.
+// needsBareIDs reports whether a topic would resume after its last event, but has had none.
 func (d *demand) needsBareIDs(source *origin.Source, topic string) bool {
 	if !source.ResumesFromEvents() {
 		return false
@@ -54,7 +51,7 @@ func (d *demand) needsBareIDs(source *origin.Source, topic string) bool {
 // the topic's log cannot serve that.
 func (d *demand) loadBareID(p *topicPull, log *cursorLog, topic string, viewers origin.Bookmark, wasOpen bool) origin.Bookmark {
 	p.cursor = newTopicCursor(log, d.logs, p.source.Name, topic)
-	p.cursor.bare = &bareIDs{eventless: d.eventless, from: time.Now().Add(topicRecordPause)}
+	p.cursor.bare = &bareIDs{from: time.Now().Add(topicRecordPause)}
 	if _, err := ringbuf.ParsePosition(viewers.Cursor); viewers.Cursor != "" && err != nil {
 		return viewers // an id of the origin, which may be older than the record
 	}

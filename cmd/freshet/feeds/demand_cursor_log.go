@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/time/rate"
 
@@ -28,8 +27,9 @@ type cursorNode interface {
 // Only reading or writing opens it.
 type cursorLog struct {
 	// Static after construction.
-	node cursorNode
-	name string
+	node      cursorNode
+	name      string
+	eventless *rate.Limiter // see eventlessPerDay
 
 	awaiting sync.Once
 	ring     *ringbuf.Ring // set by awaiting; nil = the log has not come in time
@@ -40,8 +40,8 @@ type cursorLog struct {
 	isAdmitted atomic.Bool // see admit
 }
 
-func newCursorLog(node cursorNode, topic string) *cursorLog {
-	return &cursorLog{node: node, name: agree.CursorLog + sse.LogName(topic)}
+func newCursorLog(node cursorNode, topic string, eventless *rate.Limiter) *cursorLog {
+	return &cursorLog{node: node, name: agree.CursorLog + sse.LogName(topic), eventless: eventless}
 }
 
 // newest returns the body of a key's newest entry, or nil. The first call waits for the log until ctx ends.
@@ -65,17 +65,18 @@ func (l *cursorLog) await(ctx context.Context) {
 		}
 		return l.ring != nil
 	})
-	if l.ring == nil || l.ring.Head().Seq > 0 {
+	switch {
+	case l.ring == nil: // it may have records
 		l.keep()
-	}
-	if l.ring != nil && l.ring.Head().Seq > 0 {
+	case l.ring.Head().Seq > 0:
+		l.keep()
 		l.isAdmitted.Store(true)
 	}
 }
 
 // admit reports whether a topic without events may have records. Only its first one counts for eventlessPerDay.
-func (l *cursorLog) admit(eventless *rate.Limiter) bool {
-	if !l.isAdmitted.Load() && eventless.Allow() {
+func (l *cursorLog) admit() bool {
+	if !l.isAdmitted.Load() && l.eventless.Allow() {
 		l.isAdmitted.Store(true)
 	}
 	return l.isAdmitted.Load()
@@ -109,14 +110,3 @@ func decodeRecord[R any](key string, body []byte) (record R, ok bool) {
 }
 
 func recordPrefix(key string) string { return "key: " + key + "\ndata: " }
-
-// retryUntil calls isDone until it returns true, or ctx ends.
-func retryUntil(ctx context.Context, isDone func() bool) {
-	for pause := time.Millisecond; !isDone(); pause = min(2*pause, 50*time.Millisecond) {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
-	}
-}

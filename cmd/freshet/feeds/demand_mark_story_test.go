@@ -267,7 +267,7 @@ func TestLateRecordMarksOnlyATopicWithoutEvents(t *testing.T) {
 }
 
 func (s *stage) recordedSilence() silenceRecord {
-	log := newCursorLog(s.node, "t")
+	log := newCursorLog(s.node, "t", s.feeds.demand.eventless)
 	defer log.close()
 	body, _ := log.newest(s.t.Context(), silenceRecordKey)
 	r, _ := parseSilenceRecord(body)

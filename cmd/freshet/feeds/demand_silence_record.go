@@ -3,8 +3,6 @@ package feeds
 import (
 	"context"
 	"time"
-
-	"golang.org/x/time/rate"
 )
 
 // A topic's log does not say whether anybody was watching since its last event. So a pull records how much
@@ -35,8 +33,7 @@ func parseSilenceRecord(body []byte) (silenceRecord, bool) {
 
 // A silenceRecorder loads and saves the silenceRecord for one pull of a topic. It takes one call at a time.
 type silenceRecorder struct {
-	log       *cursorLog
-	eventless *rate.Limiter // see eventlessPerDay
+	log *cursorLog
 
 	saved    silenceRecord // the newest in the log, as far as it is known
 	hadEvent bool          // the topic has had one
@@ -71,7 +68,7 @@ func (s *silenceRecorder) save(ctx context.Context, r silenceRecord) {
 	if !s.isNews(r) {
 		return
 	}
-	if !s.hadEvent && !s.log.admit(s.eventless) {
+	if !s.hadEvent && !s.log.admit() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, topicRecordPause)

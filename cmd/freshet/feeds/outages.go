@@ -174,12 +174,14 @@ func (o *outages) due(repeat bool, urgent map[scope]bool) (reports []report) {
 	o.ranAt = time.Now()
 	isHolding := o.ranAt.Before(o.heldUntil)
 	for s, since := range o.pulled {
-		switch _, reported := o.leases[s]; {
+		_, reported := o.leases[s]
+		isRepeat := reported && (repeat || urgent[s])
+		switch {
 		case isHolding && !urgent[s]:
 		case since.IsZero() && reported:
 			reports = append(reports, report{s, 0})
 		case since.IsZero():
-		case reported && (repeat || urgent[s]), !reported && time.Since(since) >= outageDelay:
+		case isRepeat, !reported && time.Since(since) >= outageDelay:
 			reports = append(reports, report{s, since.UnixMilli()})
 		}
 	}

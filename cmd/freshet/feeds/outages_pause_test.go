@@ -44,6 +44,13 @@ func (r *pausableRelay) pause(d time.Duration) {
 	synctest.Wait()
 }
 
+// pauseDuringOutage has the relay report an outage, and then pauses it for a minute.
+func (r *pausableRelay) pauseDuringOutage(s scope) {
+	r.set(false, s)
+	time.Sleep(outageDelay + time.Second)
+	r.pause(time.Minute)
+}
+
 func TestPauseExpiresNoLease(t *testing.T) {
 	for _, pause := range []time.Duration{outageLease - time.Second, time.Hour} {
 		playPauses(t, func(t *testing.T, r *pausableRelay, s scope) {
@@ -63,9 +70,7 @@ func TestPauseExpiresNoLease(t *testing.T) {
 
 func TestResumedRelayRepeatsNoOutdatedReport(t *testing.T) {
 	playPauses(t, func(t *testing.T, r *pausableRelay, s scope) {
-		r.set(false, s)
-		time.Sleep(outageDelay + time.Second)
-		r.pause(time.Minute)
+		r.pauseDuringOutage(s)
 		time.Sleep(time.Second)
 		r.forget(s) // it learns of its successor
 		time.Sleep(time.Second)
@@ -81,9 +86,7 @@ func TestResumedRelayRepeatsNoOutdatedReport(t *testing.T) {
 
 func TestResumedRelayReportsAnOutageThatGoesOn(t *testing.T) {
 	playPauses(t, func(t *testing.T, r *pausableRelay, s scope) {
-		r.set(false, s)
-		time.Sleep(outageDelay + time.Second)
-		r.pause(time.Minute)
+		r.pauseDuringOutage(s)
 		for range 4 * outageLease / outageTick {
 			if !r.isInherited(s) {
 				t.Fatal("its own lease has expired")

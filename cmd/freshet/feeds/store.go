@@ -79,17 +79,29 @@ func (s *states) read(ctx context.Context, topic string, ready func(_ *ringbuf.R
 	hold := s.node.Hold(sse.LogName(topic))
 	defer hold.Release() // the log stays here for topics.linger
 	began := time.Now()
-	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
-		ring := s.relay.Topics().CompleteLog(topic)
-		switch waited := time.Since(began); {
-		case ring != nil && ready(ring, waited):
-			return stateOf(ring), nil
-		case waited > logTimeout:
-			return origin.State{}, errors.New("the topic's log has not come to this relay from its owner")
-		}
+	var ring *ringbuf.Ring
+	var isReady, isLate bool
+	retryUntil(ctx, func() bool {
+		ring = s.relay.Topics().CompleteLog(topic)
+		waited := time.Since(began)
+		isReady, isLate = ring != nil && ready(ring, waited), waited > logTimeout
+		return isReady || isLate
+	})
+	switch {
+	case isReady:
+		return stateOf(ring), nil
+	case isLate:
+		return origin.State{}, errors.New("the topic's log has not come to this relay from its owner")
+	}
+	return origin.State{}, context.Cause(ctx)
+}
+
+// retryUntil calls isDone until it returns true, or ctx ends.
+func retryUntil(ctx context.Context, isDone func() bool) {
+	for pause := time.Millisecond; !isDone(); pause = min(2*pause, 50*time.Millisecond) {
 		select {
 		case <-ctx.Done():
-			return origin.State{}, context.Cause(ctx)
+			return
 		case <-time.After(pause):
 		}
 	}

@@ -437,6 +437,7 @@ func (h *state) planAttempt(now time.Time, last link, err error, random func(n i
 	if h.IsPrompt && open && errors.Is(err, io.EOF) && now.Sub(last.opened) >= LastingTime {
 		return 0, served
 	}
+	hitEventTimeout := h.starved != nil && errors.Is(err, h.starved)
 	switch _, unanswered := errors.AsType[*url.Error](err); {
 	case h.Poll > 0 && unanswered:
 		return min(h.Poll, a.backoff.Most), false
@@ -444,7 +445,7 @@ func (h *state) planAttempt(now time.Time, last link, err error, random func(n i
 		return h.Poll, false
 	case progressed && last.progress == Changed && !lasted:
 		return max(a.backoff.Next(random), min(a.backoff.Base*3/2, changedWait)), served
-	case open && !lasted && h.starved != nil && errors.Is(err, h.starved):
+	case open && !lasted && hitEventTimeout:
 		return a.waitAfterSilence(h.lasting()-now.Sub(last.opened), random), served
 	}
 	return a.nextWait(random), served
@@ -458,8 +459,8 @@ func (a *attempts) nextWait(random func(n int64) int64) time.Duration {
 	return a.backoff.Next(func(n int64) int64 { return n/2 + random(n-n/2) })
 }
 
-// waitAfterSilence is nextWait for a connection that the event timeout has closed, untilLasted before it
-// would have lasted. Once the wait makes up for that, the connection counts as one that has lasted.
+// waitAfterSilence is nextWait for a short connection that the event timeout has closed. untilLasted is how much
+// longer it had to stay open to reset the backoff. A wait of that length resets the backoff too.
 func (a *attempts) waitAfterSilence(untilLasted time.Duration, random func(n int64) int64) time.Duration {
 	if wait := a.nextWait(random); wait < untilLasted {
 		return wait
