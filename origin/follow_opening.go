@@ -1,16 +1,30 @@
 package origin
 
 import (
+	"errors"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
 // A stream does not say where its replay ends. It counts as over when the stream has been quiet for replayQuiet, or
-// has been read for replayLimit.
+// has been read for replayLimit. In the middle of a message more is on its way, so only replayMessageLimit applies.
 const (
-	replayQuiet = 30 * time.Millisecond
-	replayLimit = 250 * time.Millisecond
+	replayQuiet        = 30 * time.Millisecond
+	replayLimit        = 250 * time.Millisecond
+	replayMessageLimit = 2 * time.Second
+)
+
+// A replayStage says how far a connection has got with its first messages.
+type replayStage int
+
+const (
+	replayIdle      replayStage = iota // all that has come is committed
+	replayInMessage                    // the same, except for the start of another message
+	replayCommitting
+	replayComplete    // the connection has ended
+	replayInterrupted // it has ended with a message that is not committed
 )
 
 // An opener is the callback for a pull's connections, and says when to call it.
@@ -30,11 +44,10 @@ type opening struct {
 	isReported atomic.Bool // report has returned, so later reads have nothing to note
 
 	// Guarded by mu.
-	mu     sync.Mutex
-	until  time.Time   // zero = begin was not called
-	timer  *time.Timer // calls report; nil = it does not run
-	isBusy bool        // messages are being committed
-	isOver bool        // finish was called
+	mu    sync.Mutex
+	began time.Time   // zero = begin was not called
+	timer *time.Timer // calls report; nil = it does not run
+	stage replayStage
 }
 
 // newOpening returns the opening of a connection, or nil if nobody waits for its replay. whenUp is for the pull's health.
@@ -70,18 +83,44 @@ func (p *pull) newOpening(resumed bool) (o *opening, whenUp func()) {
 }
 
 // begin starts the time for the replay. Any goroutine may call it.
-func (o *opening) begin() {
-	o.update(func() { o.until = time.Now().Add(o.limit) })
-}
+func (o *opening) begin() { o.update(func() { o.began = time.Now() }) }
 
 // noteReceived is called when messages have come.
-func (o *opening) noteReceived() { o.update(func() { o.isBusy = true }) }
+func (o *opening) noteReceived() { o.update(func() { o.stage = replayCommitting }) }
 
-// noteCommitted is called when all messages so far are committed.
-func (o *opening) noteCommitted() { o.update(func() { o.isBusy = false }) }
+// noteCommitted is called when all complete messages of r are committed.
+func (o *opening) noteCommitted(r *reader) {
+	o.update(func() {
+		o.stage = replayIdle
+		if r.framing != nil && r.framing.isInMessage() {
+			o.stage = replayInMessage
+		}
+	})
+}
 
-// finish is called when the connection has ended.
-func (o *opening) finish() { o.update(func() { o.isBusy, o.isOver = false, true }) }
+// finish is called when the connection has ended. If that has interrupted a message or its commit, the
+// next connection reports instead.
+func (o *opening) finish(why error) {
+	o.update(func() {
+		if o.stage.isCompletedBy(why) {
+			o.stage = replayComplete
+		} else {
+			o.stage = replayInterrupted
+		}
+	})
+}
+
+// isCompletedBy reports whether a connection that ends at this stage had no more to deliver.
+func (s replayStage) isCompletedBy(end error) bool {
+	switch s {
+	case replayInMessage:
+		return errors.Is(end, io.EOF)
+	case replayCommitting: // a message has asked for the end
+		return errors.Is(end, errEnded) || errors.Is(end, errTopicEnded) || errors.Is(end, errReconnect)
+	default:
+		return true
+	}
+}
 
 // update makes a change, and then reports, or sets the timer.
 func (o *opening) update(change func()) {
@@ -94,16 +133,29 @@ func (o *opening) update(change func()) {
 		o.timer.Stop()
 		o.timer = nil
 	}
-	isDue := false
-	if !o.until.IsZero() && !o.isBusy {
-		left := time.Until(o.until)
-		isDue = o.isOver || left <= 0
-		if !isDue {
-			o.timer = time.AfterFunc(min(replayQuiet, left), o.report)
-		}
+	wait, mayReport := o.timeLeft()
+	if mayReport && wait > 0 {
+		o.timer = time.AfterFunc(wait, o.report)
 	}
 	o.mu.Unlock()
-	if isDue {
+	if mayReport && wait <= 0 {
 		o.report()
+	}
+}
+
+// timeLeft returns when to report if nothing more happens. The caller holds mu.
+func (o *opening) timeLeft() (wait time.Duration, mayReport bool) {
+	if o.began.IsZero() {
+		return 0, false
+	}
+	switch o.stage {
+	case replayIdle:
+		return min(replayQuiet, o.limit-time.Since(o.began)), true
+	case replayInMessage:
+		return replayMessageLimit - time.Since(o.began), true
+	case replayComplete:
+		return 0, true
+	default:
+		return 0, false
 	}
 }

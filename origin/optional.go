@@ -129,6 +129,7 @@ type reader struct {
 	Reader
 	backlog   backlogReader
 	counter   countingReader
+	framing   framingReader
 	response  responseReader
 	waits     waitingReader
 	steps     steppingReader
@@ -142,6 +143,7 @@ func readerOf(r Reader) reader {
 	o := reader{Reader: r}
 	o.backlog, _ = r.(backlogReader)
 	o.counter, _ = r.(countingReader)
+	o.framing, _ = r.(framingReader)
 	o.response, _ = r.(responseReader)
 	o.waits, _ = r.(waitingReader)
 	o.steps, _ = r.(steppingReader)
@@ -162,6 +164,11 @@ type backlogReader interface {
 type countingReader interface {
 	// received returns how many bytes the last call of Next has read.
 	received() int
+}
+
+type framingReader interface {
+	// isInMessage reports whether the bytes so far end in the middle of a message.
+	isInMessage() bool
 }
 
 // A responseReader reads the body of an HTTP response.

@@ -236,7 +236,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		p.health.Awaited(awaited)
 	}
 	err = p.read(ctx, connection, opening)
-	opening.finish()
+	opening.finish(err)
 	if p.reader.isWaiting() {
 		p.health.Stalled(health.LoginFailed)
 	}

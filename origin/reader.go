@@ -70,7 +70,7 @@ func (p *pull) read(ctx, connection context.Context, opening *opening) error {
 			p.caughtUp(backlogPause)
 		}
 		p.health.Handled(size > 0, p.fetches.catchUpTime())
-		opening.noteCommitted()
+		opening.noteCommitted(&r)
 	}
 }
 

@@ -182,6 +182,8 @@ func (s *sseReader) Next(context.Context) (events []sse.Event, err error) {
 
 func (s *sseReader) Place() string { return s.decoder.LastEventID() }
 
+func (s *sseReader) isInMessage() bool { return s.decoder.Partial() }
+
 func (s *sseReader) retry() (time.Duration, bool) { return s.decoder.Retry() }
 
 func (s *sseReader) isAdvised() bool {
@@ -231,5 +233,7 @@ func (j *jsonReader) Next(context.Context) (events []sse.Event, err error) {
 	}
 	return events, nil
 }
+
+func (j *jsonReader) isInMessage() bool { return j.splitter.Partial() }
 
 func (*jsonReader) Place() string { return "" }

@@ -59,6 +59,9 @@ func (s *Splitter) Write(chunk []byte, yield func(value []byte)) {
 	}
 }
 
+// Partial reports whether a value has begun and not ended.
+func (s *Splitter) Partial() bool { return s.open }
+
 // End yields the value that has begun, if there is one.
 func (s *Splitter) End(yield func(value []byte)) {
 	if s.open {
