@@ -3,8 +3,6 @@ package feeds
 import (
 	"cmp"
 	"context"
-	"errors"
-	"net/http"
 	"sync"
 	"time"
 
@@ -17,7 +15,6 @@ import (
 	"freshet/relay"
 	"freshet/relay/clients"
 	"freshet/relay/topic"
-	"freshet/ringbuf"
 )
 
 // demand pulls the topics of templates, while somebody subscribes. The owner of a topic pulls it, even if all
@@ -27,7 +24,8 @@ import (
 //	      <--opened-- Sourced <~~~~~~~~~~~~~  Sourced <--opened, status--+   |
 //	                  the topic's log  <~~~~  Feed <--------------- Append --+
 //
-// The left half (demand_follow.go) is at each relay with subscribers, the right half (this file) at the owner.
+// The left half (demand_follow.go) is at each relay with subscribers, the right half (this file and demand_pull.go)
+// at the owner.
 type demand struct {
 	*relay.Intake // with it, demand is the Sink of the sources
 
@@ -83,26 +81,6 @@ type demandedTopic struct {
 
 	newest *topicPull // the last one that was started; nil = none
 	active *topicPull // the one that brings events; newest begins when it has ended
-}
-
-// A topicPull is one pull of a topic, under one epoch.
-type topicPull struct {
-	committer
-	source *origin.Source
-	ctx    context.Context
-	ended  chan struct{} // closed when the pull has ended
-	cursor *topicCursor  // nil = the source needs none; owned by the goroutine of the pull
-
-	silence *topicSilence // nil = the source has no event_timeout
-}
-
-func (p *topicPull) hasEnded() bool {
-	select {
-	case <-p.ended:
-		return true
-	default:
-		return false
-	}
 }
 
 // pulled reports whether a pull is under way and not being stopped.
@@ -385,97 +363,6 @@ func (d *demand) start(t *demandedTopic) {
 	})
 }
 
-// pull pulls a topic until it is stopped, or the origin refuses or ends the topic. It returns the status for the relays
-// that want the topic.
-func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
-	if p.ctx.Err() != nil {
-		return 0
-	}
-	d.learnWaits()
-	newest, _ := d.logs.Newest(t.name)
-	d.mu.Lock()
-	viewersID, open := t.id, t.open
-	t.begun = newest != ""
-	d.mu.Unlock()
-	var at origin.Bookmark
-	if newest == "" { // otherwise the log serves the viewer
-		at.Cursor = viewersID
-	}
-	if sse.UsableID(at.Cursor) && p.source.ResumesFromEvents() {
-		d.node.SetOriginID(t.name, at.Cursor)
-	}
-	records := newCursorLog(d.cursors, t.name, d.eventless)
-	defer records.close()
-	if needsTopicCursors(p.source) {
-		p.cursor = newTopicCursor(records, d.logs, p.source.Name, t.name)
-		at = p.cursor.load(p.ctx, open)
-		defer p.cursor.startRecording(p.ctx)()
-	} else if d.needsBareIDs(p.source, t.name) {
-		at = d.loadBareID(p, records, t.name, at, open)
-		defer p.cursor.startRecording(p.ctx)()
-	}
-	pulled := scope{p.source.Name, t.name}
-	var downSince time.Time
-	if p.source.EventTimeout > 0 {
-		p.silence = &topicSilence{silenceRecorder: silenceRecorder{log: records}}
-		at.LastEvent, downSince = d.timeoutStart(p, pulled, open)
-		if newest == "" { // an empty topic would be dropped between two polls
-			defer d.cursors.Hold(sse.LogName(t.name)).Release()
-		}
-	}
-	if p.ctx.Err() != nil { // what was loaded may be incomplete
-		return 0
-	}
-	d.feeds.outages.set(false, pulled)
-	defer d.feeds.outages.forget(pulled)
-	if !downSince.IsZero() {
-		d.feeds.outages.downSince(downSince, pulled)
-	}
-	d.feeds.metrics.topics.Inc()
-	defer d.feeds.metrics.topics.Dec()
-	// The callback must not block. A refusal or an end must not overtake its answer.
-	var opening sync.WaitGroup
-	err := p.source.FollowFrom(p.ctx, t.name, at, open, func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		open = true
-		mayBeMarked := p.silence.isLoading() || d.feeds.outages.isMarked(pulled)
-		if t.open || !mayBeMarked {
-			d.answerOpen(t, p)
-			return
-		}
-		opening.Go(func() {
-			p.silence.awaitLoad()
-			d.feeds.outages.awaitShown(p.ctx, pulled)
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			d.answerOpen(t, p)
-		})
-	})
-	opening.Wait()
-	var answer *origin.StatusError
-	switch {
-	case p.ctx.Err() != nil:
-		return 0
-	case errors.As(err, &answer) && answer.Status == http.StatusNoContent:
-		if err := d.node.End(p.ctx, t.name); err != nil {
-			return http.StatusServiceUnavailable
-		}
-		return answer.Status
-	case errors.As(err, &answer):
-		return answer.Status
-	case errors.Is(err, origin.ErrMaxPulls):
-		return cluster.SourceFull
-	case errors.Is(err, origin.ErrMissRate):
-		return cluster.SourceRate
-	case err != nil:
-		return http.StatusServiceUnavailable
-	case open:
-		return cluster.SourceOpen
-	}
-	return cluster.SourceNone
-}
-
 // answerOpen lets the relays serve their subscribers. The caller holds mu.
 func (d *demand) answerOpen(t *demandedTopic, p *topicPull) {
 	if p.ctx.Err() == nil {
@@ -497,37 +384,3 @@ func (d *demand) answer(t *demandedTopic, status int) {
 	}
 	clear(t.asking)
 }
-
-// commit implements relay.CommitFeed.
-func (d *demand) commit(ctx context.Context, topic string, events []ringbuf.Entry, gap bool) (id string, err error) {
-	d.mu.Lock()
-	t := d.topics[topic] // it exists while it is pulled
-	t.begun = true
-	pull := t.active
-	d.mu.Unlock()
-	id, err = pull.commit(ctx, topic, events, gap)
-	if err == nil {
-		pull.cursor.noteCommit(id)
-	}
-	if err == nil && !gap {
-		pull.cursor.noteEvent()
-		pull.silence.noteEvent()
-	}
-	return id, err
-}
-
-// activePull returns the pull of a topic, for the callbacks of its source.
-func (d *demand) activePull(topic string) *topicPull {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.topics[topic].active
-}
-
-// Holds implements origin.Log.
-func (d *demand) Holds(topic string, e sse.Event) bool { return d.logs.Holds(topic, e) }
-
-// ExpectRepeats is an optional method of origin.Sink.
-func (d *demand) ExpectRepeats(topic string) { d.activePull(topic).expectRepeats() }
-
-// Newest implements origin.Log.
-func (d *demand) Newest(topic string) (id string, given bool) { return d.logs.Newest(topic) }

@@ -9,6 +9,7 @@
 //	steady_restore.go how it clears the marks of a restore
 //	demand.go         topics that are pulled while somebody subscribes: at their owner
 //	demand_follow.go  the same at the relays with the subscribers
+//	demand_pull.go    one pull of such a topic
 //	demand_cursor*    where such a topic's pull resumes, and the log that keeps its records
 //	demand_silence*   how much of such a topic's event_timeout has passed
 //	tail.go           the ids of a topic's last events, for a pull without a cursor

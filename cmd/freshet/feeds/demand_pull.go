@@ -1,0 +1,181 @@
+package feeds
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+
+	"freshet/cluster"
+	"freshet/origin"
+	"freshet/origin/sse"
+	"freshet/ringbuf"
+)
+
+// A topicPull is one pull of a topic, under one epoch.
+type topicPull struct {
+	committer
+	source *origin.Source
+	ctx    context.Context
+	ended  chan struct{} // closed when the pull has ended
+	cursor *topicCursor  // nil = the source needs none; owned by the goroutine of the pull
+
+	silence *topicSilence // nil = the source has no event_timeout
+}
+
+func (p *topicPull) hasEnded() bool {
+	select {
+	case <-p.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+// pull pulls a topic until it is stopped, or the origin refuses or ends the topic. It returns the status for the relays
+// that want the topic.
+func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
+	if p.ctx.Err() != nil {
+		return 0
+	}
+	d.learnWaits()
+	newest, _ := d.logs.Newest(t.name)
+	d.mu.Lock()
+	viewersID, open := t.id, t.open
+	t.begun = newest != ""
+	d.mu.Unlock()
+	if newest != "" { // the log serves the viewer
+		viewersID = ""
+	}
+	records := newCursorLog(d.cursors, t.name, d.eventless)
+	defer records.close()
+	at := d.loadBookmark(p, records, t.name, viewersID, open)
+	if p.cursor != nil {
+		defer p.cursor.startRecording(p.ctx)()
+	}
+	pulled := scope{p.source.Name, t.name}
+	var downSince time.Time
+	if p.source.EventTimeout > 0 {
+		p.silence = &topicSilence{silenceRecorder: silenceRecorder{log: records}}
+		at.LastEvent, downSince = d.timeoutStart(p, pulled, open)
+		if newest == "" { // an empty topic would be dropped between two polls
+			defer d.cursors.Hold(sse.LogName(t.name)).Release()
+		}
+	}
+	if p.ctx.Err() != nil { // what was loaded may be incomplete
+		return 0
+	}
+	d.feeds.outages.set(false, pulled)
+	defer d.feeds.outages.forget(pulled)
+	if !downSince.IsZero() {
+		d.feeds.outages.downSince(downSince, pulled)
+	}
+	d.feeds.metrics.topics.Inc()
+	defer d.feeds.metrics.topics.Dec()
+	open, err := d.followOrigin(t, p, at, open)
+	return d.finishPull(p, t.name, open, err)
+}
+
+// loadBookmark returns where a pull resumes, and gives it a topicCursor if it needs one.
+func (d *demand) loadBookmark(p *topicPull, records *cursorLog, topic, viewersID string, wasOpen bool) origin.Bookmark {
+	if sse.UsableID(viewersID) && p.source.ResumesFromEvents() {
+		d.node.SetOriginID(topic, viewersID)
+	}
+	viewers := origin.Bookmark{Place: origin.Place{Cursor: viewersID}}
+	switch {
+	case needsTopicCursors(p.source):
+		p.cursor = newTopicCursor(records, d.logs, p.source.Name, topic)
+		return p.cursor.load(p.ctx, wasOpen)
+	case d.needsBareIDs(p.source, topic):
+		return d.loadBareID(p, records, topic, viewers, wasOpen)
+	}
+	return viewers
+}
+
+// followOrigin runs the pull's source. Once the topic is open and shows its mark, if it has one, it answers the
+// relays that wait.
+func (d *demand) followOrigin(t *demandedTopic, p *topicPull, at origin.Bookmark, wasOpen bool) (open bool, err error) {
+	open = wasOpen
+	pulled := scope{p.source.Name, t.name}
+	// The callback must not block. A refusal or an end must not overtake its answer.
+	var opening sync.WaitGroup
+	err = p.source.FollowFrom(p.ctx, t.name, at, wasOpen, func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		open = true
+		mayBeMarked := p.silence.isLoading() || d.feeds.outages.isMarked(pulled)
+		if t.open || !mayBeMarked {
+			d.answerOpen(t, p)
+			return
+		}
+		opening.Go(func() {
+			p.silence.awaitLoad()
+			d.feeds.outages.awaitShown(p.ctx, pulled)
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.answerOpen(t, p)
+		})
+	})
+	opening.Wait()
+	return open, err
+}
+
+// finishPull turns the result of followOrigin into a status. It ends the topic if the origin has.
+func (d *demand) finishPull(p *topicPull, topic string, open bool, err error) (status int) {
+	var answer *origin.StatusError
+	switch {
+	case p.ctx.Err() != nil:
+		return 0
+	case errors.As(err, &answer) && answer.Status == http.StatusNoContent:
+		if err := d.node.End(p.ctx, topic); err != nil {
+			return http.StatusServiceUnavailable
+		}
+		return answer.Status
+	case errors.As(err, &answer):
+		return answer.Status
+	case errors.Is(err, origin.ErrMaxPulls):
+		return cluster.SourceFull
+	case errors.Is(err, origin.ErrMissRate):
+		return cluster.SourceRate
+	case err != nil:
+		return http.StatusServiceUnavailable
+	case open:
+		return cluster.SourceOpen
+	}
+	return cluster.SourceNone
+}
+
+// commit implements relay.CommitFeed.
+func (d *demand) commit(ctx context.Context, topic string, events []ringbuf.Entry, gap bool) (id string, err error) {
+	d.mu.Lock()
+	t := d.topics[topic] // it exists while it is pulled
+	t.begun = true
+	pull := t.active
+	d.mu.Unlock()
+	id, err = pull.commit(ctx, topic, events, gap)
+	if err == nil {
+		pull.cursor.noteCommit(id)
+	}
+	if err == nil && !gap {
+		pull.cursor.noteEvent()
+		pull.silence.noteEvent()
+	}
+	return id, err
+}
+
+// activePull returns the pull of a topic, for the callbacks of its source.
+func (d *demand) activePull(topic string) *topicPull {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.topics[topic].active
+}
+
+// Holds implements origin.Log.
+func (d *demand) Holds(topic string, e sse.Event) bool { return d.logs.Holds(topic, e) }
+
+// ExpectRepeats is an optional method of origin.Sink.
+func (d *demand) ExpectRepeats(topic string) { d.activePull(topic).expectRepeats() }
+
+// Newest implements origin.Log.
+func (d *demand) Newest(topic string) (id string, given bool) { return d.logs.Newest(topic) }
