@@ -58,3 +58,48 @@ func TestScheduleThatLosesTheGapOfAMerge(t *testing.T) {
 		t.Error("the schedule no longer kills the last copy of such a gap: find one that does")
 	}
 }
+
+// A merge evicts events before they are shown in their new places. Then that log loses a merge too.
+func TestEventsEvictedBetweenTwoMerges(t *testing.T) {
+	s := newScenario(t, "abcde", smallRing)
+	s.publish("a", "first")
+	s.publish("c", "second")
+	s.split("ab", "cd", "e")
+	stayed := s.head("a")
+	s.publish("e", "i=1 j=1 k=1 e1")
+	visited := s.head("e")
+	s.publish("e", "e2 e3 e4 e5 e6 e7 e8")
+	s.split("ab", "cde")
+	if l := s.log("c"); strings.Contains(scriptOf(l.after(l.base, l.head())), "e2") {
+		t.Fatal("the first merge has not evicted e2")
+	}
+	s.split("ab", "c", "d", "e") // an owner without a standby loses
+	s.split("abc", "d", "e")
+	s.split("abcde")
+	for _, id := range []string{stayed, visited} {
+		if got := s.resume("a", id); !strings.HasPrefix(got, "GAP") {
+			t.Errorf("a client at %s gets %q, want a gap first", id, got)
+		}
+	}
+	for _, name := range s.names {
+		s.relays[name].Open(s.now, s.topic, false)
+	}
+	s.deliver()
+	s.wantState("i=1 j=1 k=1")
+}
+
+// The checker must know of such evictions, although no log remembers the events in the end.
+func TestScheduleThatEvictsBetweenTwoMerges(t *testing.T) {
+	w := newWorld(9814080)
+	if failure := w.run(); failure != "" {
+		t.Fatal(failure)
+	}
+	evicted := w.check.evictedUnseen["b"]
+	clear(w.check.evictedUnseen)
+	for key := range evicted {
+		if !w.check.forgotten("b", key) {
+			return
+		}
+	}
+	t.Error("the schedule no longer loses the log that evicted such events: find one that does")
+}

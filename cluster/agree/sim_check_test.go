@@ -25,6 +25,7 @@ type checker struct {
 	entries       map[string]map[Position]Entry      // as first shown
 	formerAtFirst map[string]map[Position][]Position // Former when it was first shown
 	evicted       map[string]map[Position]bool
+	evictedUnseen map[string]map[string]bool       // topic -> event; see noteEvictedUnseen
 	diedWithRelay map[string]map[Position]bool     // no other running relay knew the position
 	strayRepeats  map[string]map[string]bool       // see noteStrayRepeat
 	byOriginID    map[string]map[string][]Position // topic -> origin id -> where it was first shown
@@ -59,6 +60,8 @@ type sending struct {
 func newChecker(w *world) *checker {
 	return &checker{
 		died: -time.Minute, diedWithRelay: map[string]map[Position]bool{}, writes: map[string]map[string]write{}, expiries: map[string]map[string][]string{},
+		evictedUnseen: map[string]map[string]bool{},
+
 		links: map[bool]int{}, strayRepeats: map[string]map[string]bool{}, byOriginID: map[string]map[string][]Position{}, event: map[string]map[string]Entry{},
 		since: map[string]map[string]firstPublish{}, taken: map[string]map[string]acceptance{}, w: w, places: map[string]map[Position]string{}, first: map[string]map[string][]*node{},
 		lives: map[string]map[string][]int{},
@@ -288,8 +291,9 @@ func (c *checker) watchEvictions(n *node, do func()) {
 		return
 	}
 	type mark struct {
-		l    *Log
-		base uint64
+		l        *Log
+		base     uint64
+		wasShown bool
 	}
 	var before []mark
 	var names []string
@@ -297,7 +301,7 @@ func (c *checker) watchEvictions(n *node, do func()) {
 		if t := n.r.topics[topic]; t != nil {
 			for _, l := range []*Log{t.log, t.staged} {
 				if l != nil {
-					before, names = append(before, mark{l, l.base}), append(names, topic)
+					before, names = append(before, mark{l, l.base, l == t.log}), append(names, topic)
 				}
 			}
 		}
@@ -307,7 +311,7 @@ func (c *checker) watchEvictions(n *node, do func()) {
 		if t := n.r.topics[topic]; t != nil {
 			for _, l := range []*Log{t.log, t.staged} {
 				if l != nil && !slices.ContainsFunc(before, func(m mark) bool { return m.l == l }) { // new, or a copy of a peer's
-					before, names = append(before, mark{l, 0}), append(names, topic)
+					before, names = append(before, mark{l, 0, false}), append(names, topic)
 				}
 			}
 		}
@@ -315,6 +319,20 @@ func (c *checker) watchEvictions(n *node, do func()) {
 	for i, m := range before {
 		for seq := m.base + 1; seq <= m.l.base; seq++ {
 			sub(c.evicted, names[i])[m.l.position(seq)] = true
+		}
+		if m.l.base > m.base && !m.wasShown {
+			c.noteEvictedUnseen(names[i], m.l, m.base)
+		}
+	}
+}
+
+// noteEvictedUnseen notes the events that a staged log has evicted after a sequence. A merge can append
+// more than the ring holds. Those events are never shown at their new positions, so places lacks them.
+func (c *checker) noteEvictedUnseen(topic string, l *Log, after uint64) {
+	for key, e := range c.event[topic] {
+		at, known := l.knownAt(e)
+		if known && l.has(at) && after < at.Seq && at.Seq <= l.base {
+			sub(c.evictedUnseen, topic)[key] = true
 		}
 	}
 }

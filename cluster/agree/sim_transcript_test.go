@@ -167,6 +167,9 @@ func (c *checker) forgotten(topic, key string) bool {
 	if c.w.plan.limits.Events == 0 {
 		return false
 	}
+	if c.evictedUnseen[topic][key] {
+		return true
+	}
 	for p := range sub(c.evicted, topic) {
 		if sub(c.places, topic)[p] == key {
 			return true
