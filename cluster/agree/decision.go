@@ -45,7 +45,7 @@ type (
 		Topic  string
 		Erased bool
 	}
-	// Answer is the result of Publish.
+	// Answer is the result of Publish. If that has ended a topic which is shown here, it comes after Over.
 	Answer struct {
 		Ticket uint64
 		Result Result

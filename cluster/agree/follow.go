@@ -24,7 +24,8 @@ func (t *topic) fed() bool { return t.up.live && t.up.leaving.IsZero() }
 // follow asks a parent for the topic if it is wanted here, or if this log may have what others lack.
 func (r *Relay) follow(t *topic) {
 	u := &t.up
-	needed := t.wanted() || len(t.unmerged) > 0 || !t.log.blank() && (!u.live || t.log.head() > t.log.visible)
+	mayHaveMore := !t.log.blank() && (!u.live || t.log.head() > t.log.visible)
+	needed := t.wanted() || len(t.unmerged)+len(r.endAnswers[t.name]) > 0 || mayHaveMore
 	if !needed && (t.empty() || !t.fed()) { // one that only publishes still gets events, and must rejoin
 		return
 	}

@@ -16,7 +16,7 @@ func (r *Relay) forget(t *topic) {
 		t.idle = r.now
 	}
 	switch {
-	case t.busy():
+	case r.busy(t):
 		t.idle = r.now
 	case t.role == follower && r.hasLent(t):
 		r.in(t, r.cfg.Linger)
@@ -30,8 +30,8 @@ func (r *Relay) forget(t *topic) {
 }
 
 // busy says that somebody needs the topic, here or at a relay that follows from here, or publishes to it here.
-func (t *topic) busy() bool {
-	return t.wanted() || len(t.outbox.queue)+len(t.unmerged) > 0
+func (r *Relay) busy(t *topic) bool {
+	return t.wanted() || r.owesAnswers(t) || len(t.unmerged) > 0
 }
 
 // atRest says that everything in an owned topic is committed and shown.
@@ -68,7 +68,7 @@ func (r *Relay) forgetFollowed(t *topic) {
 
 func (r *Relay) onReleased(t *topic, from string) {
 	if t.role == follower && !t.wanted() && t.up.parent == from && !t.up.leaving.IsZero() && t.staged == nil &&
-		len(t.outbox.queue) == 0 {
+		!r.owesAnswers(t) {
 		r.drop(t)
 	} else if t.role == follower && t.up.parent == from && !t.up.leaving.IsZero() {
 		t.up = upstream{} // the topic is wanted again, and the parent does not send it any more
@@ -119,7 +119,7 @@ func (r *Relay) forgetForAll(t *topic) {
 func (r *Relay) onForgotten(t *topic, from string, m Forgotten) {
 	switch {
 	case t.role != standby || t.standby.owner != from || t.standby.epoch != m.Epoch:
-	case t.busy():
+	case r.busy(t):
 		r.leaveStandby(t)
 		t.unlearnOwner(from)
 	default:

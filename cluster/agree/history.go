@@ -149,7 +149,7 @@ func (r *Relay) Restored(now time.Time) {
 		if l.ended != 0 {
 			keep = r.knownFor(t, l.ended)
 		}
-		if !t.busy() && r.now.Sub(t.quiet) >= keep {
+		if !r.busy(t) && r.now.Sub(t.quiet) >= keep {
 			r.noteExpired(t)
 			r.drop(t)
 			continue

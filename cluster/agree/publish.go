@@ -166,6 +166,9 @@ func (b *outbox) resendWith(also []submission) {
 	b.resendAll()
 }
 
+// owesAnswers says that a publisher still waits here.
+func (r *Relay) owesAnswers(t *topic) bool { return len(t.outbox.queue)+len(r.endAnswers[t.name]) > 0 }
+
 // inFlight says that a batch is on its way.
 func (b *outbox) inFlight(number uint64) bool {
 	return slices.ContainsFunc(b.flight, func(x batch) bool { return x.number == number })
@@ -527,7 +530,7 @@ func (r *Relay) onPublished(t *topic, from string, m Published) {
 		} else if n < len(s.entries) { // the owner takes neither the rest of it nor the batches after it
 			b.resendAll()
 		}
-		r.decide(Answer{s.ticket, res})
+		r.answerSubmission(t, s, res)
 		b.dropFirst()
 	}
 	r.refuseChained(b, m.Results[len(m.Results)-1].Outcome)

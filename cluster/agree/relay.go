@@ -77,6 +77,8 @@ type Relay struct {
 
 	takeovers takeoverDebts
 
+	endAnswers map[string][]endAnswer // by topic; kept here so that an idle topic does not pay for them
+
 	fixedRule ringbuf.Rule // of logs to which Config.Rules do not apply
 	memory    memory
 	displaced displaced

@@ -21,7 +21,7 @@ func (r *Relay) makeRoom() bool {
 	dropped := 0
 	for len(r.victims) > 0 && r.filled >= r.cfg.Topics && dropped < mostDisplaced {
 		t := heap.Pop(&r.victims).(*topic)
-		if !t.isDisplaceable() || t.busy() || !t.atRest() {
+		if !t.isDisplaceable() || r.busy(t) || !t.atRest() {
 			continue // it is ranked again when that changes
 		}
 		if ring := t.log.ring; ring != nil && (ring.Keys() > 0 || ring.Partial()) && !t.hasEnded() && !t.pulled() {

@@ -29,6 +29,8 @@ type scenario struct {
 
 	hasNoLabels bool // lost branches are offered as by earlier releases
 
+	onDecision func(relay string, d Decision) // can be nil
+
 	ticket  uint64
 	answer  Result
 	route   *Route
@@ -147,6 +149,9 @@ func (s *scenario) deliver() {
 		for _, name := range s.names {
 			out := s.relays[name].Take()
 			for _, d := range out.Decisions {
+				if s.onDecision != nil {
+					s.onDecision(name, d)
+				}
 				switch d := d.(type) {
 				case Answer:
 					s.answer = d.Result

@@ -202,6 +202,7 @@ func (r *Relay) announce(t *topic) {
 		t.opened = true
 		r.decide(Opened{t.name, t.log.visibleRing()})
 	}
+	r.releaseEndAnswers(t)
 	if len(t.waiting) > 0 && r.complete(t) {
 		waiting := t.waiting
 		t.waiting = nil
