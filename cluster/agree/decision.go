@@ -45,7 +45,7 @@ type (
 		Topic  string
 		Erased bool
 	}
-	// Answer is the result of Publish. If that has ended a topic which is shown here, it comes after Over.
+	// Answer is the result of Publish. If that has ended a topic which is shown here, it waits for Over.
 	Answer struct {
 		Ticket uint64
 		Result Result

@@ -32,22 +32,20 @@ func (r *Relay) answerSubmission(t *topic, s *submission, res Result) {
 	}
 }
 
-// releaseEndAnswers decides the answers whose end this process was told, and times out overdue ones.
+// releaseEndAnswers decides the answers whose end this process was told, and overdue ones. Those
+// keep their result: the end is committed, and a retry of a last event would be refused.
 func (r *Relay) releaseEndAnswers(t *topic) {
 	held := r.endAnswers[t.name]
 	if len(held) == 0 {
 		return
 	}
 	held = slices.DeleteFunc(held, func(a endAnswer) bool {
-		switch {
-		case t.over.Erased(), t.over != 0 && !a.erases:
-			r.decide(a.Answer)
-		case !r.now.Before(a.until):
-			r.decide(Answer{a.Ticket, Result{Outcome: Timeout}})
-		default:
+		isShown := t.over.Erased() || t.over != 0 && !a.erases
+		if !isShown && r.now.Before(a.until) {
 			r.at(t, a.until)
 			return false
 		}
+		r.decide(a.Answer)
 		return true
 	})
 	if len(held) == 0 {

@@ -91,13 +91,13 @@ func TestAnswerWaitsForAnotherParent(t *testing.T) {
 	s.wantDecided(decided, Ended, "over", "answer")
 }
 
-func TestAnswerTimesOutIfTheEndDoesNotArrive(t *testing.T) {
+func TestAnswerComesLateIfTheEndDoesNotArrive(t *testing.T) {
 	s := newRegionalScenario(t)
 	s.followStandby()
 	s.side["c"] = "abc" // its messages to d are lost
 	decided := s.endAt("d", End)
 	s.pass(s.relays["d"].cfg.Patience)
-	s.wantDecided(decided, Timeout, "answer")
+	s.wantDecided(decided, Committed, "answer")
 }
 
 // A relay without a copy answers at once. It must not get the topic from a parent that is behind.
