@@ -52,6 +52,10 @@ type demand struct {
 	shares  map[*origin.Source]*clients.Quota // how many pulled topics count for each client
 	refused map[string]bool                   // topics that still count for a client after their origin has refused them
 	answers map[string]chan int               // by topic: the owner's newest answer, for the call of Follow that waits
+
+	// highestPull is the highest FeedMark.Pull of all pulls that have ended, and the first one of the next. A topic's
+	// log refuses a lower number than it has seen, and outlives the demandedTopic.
+	highestPull uint64
 }
 
 // A demandNode is the part of the cluster that demand needs; *cluster.Node implements it.
@@ -346,14 +350,14 @@ func (d *demand) start(t *demandedTopic) {
 		defer p.stop()
 		if before != nil {
 			<-before.ended
-			p.mark.Pull = before.mark.Pull
 		}
 		d.mu.Lock()
-		t.active = p
+		t.active, p.mark.Pull = p, d.highestPull
 		d.mu.Unlock()
 		status := d.pull(t, p)
 		d.mu.Lock()
 		defer d.mu.Unlock()
+		d.highestPull = max(d.highestPull, p.mark.Pull)
 		close(p.ended)
 		if t.newest == p && p.ctx.Err() == nil {
 			t.over, t.status = true, status
