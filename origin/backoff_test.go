@@ -2,6 +2,7 @@ package origin
 
 import (
 	"net/http"
+	"strconv"
 	"testing"
 	"time"
 
@@ -69,5 +70,25 @@ func TestSourceRetryAfter(t *testing.T) {
 			}
 		}
 		o.WantRequest("")
+	})
+}
+
+func TestClosedTopicKeepsNoBackoffAfterItHasWorked(t *testing.T) {
+	followStory(t, func(t *testing.T, o *puppetOrigin, l *ledger, s *Source) {
+		s.Log = l
+		lastID := ""
+		for n := 1; n <= 20; n++ {
+			f := follow(t, s, "a", "")
+			o.WantRequest(lastID).Status(http.StatusServiceUnavailable)
+			failed := time.Now()
+			stream := o.WantRequest(lastID)
+			if waited := time.Since(failed); waited > s.Retry {
+				t.Errorf("visit %d waited %v after one failure, want at most %v", n, waited, s.Retry)
+			}
+			lastID = strconv.Itoa(n)
+			stream.Open().Event(lastID, "x")
+			time.Sleep(30 * time.Second)
+			f.Leave()
+		}
 	})
 }

@@ -45,7 +45,7 @@ func (s *Source) Follow(ctx context.Context, topic string, at Place, open bool, 
 //
 // It calls opened later than Follow, and perhaps on another goroutine: when the origin's replay is committed. That
 // counts as over when the stream has been quiet for 30 ms, has been read for 250 ms, or ends. In the middle of an
-// event it waits for up to two seconds. If the connection breaks there, or a commit fails, the next one calls opened.
+// event it waits for up to two seconds. If the connection ends there, or a commit fails, the next one calls opened.
 func (s *Source) FollowFrom(ctx context.Context, topic string, at Bookmark, open bool, opened func()) error {
 	return s.follow(ctx, topic, at, open, opener{opened: opened, awaitsReplay: true})
 }

@@ -98,23 +98,23 @@ func (o *opening) noteCommitted(r *reader) {
 	})
 }
 
-// finish is called when the connection has ended. If that has interrupted a message or its commit, the
+// finishOpening is called when the connection has ended. If that has interrupted a message or its commit, the
 // next connection reports instead.
-func (o *opening) finish(why error) {
+func (p *pull) finishOpening(o *opening, why error) {
 	o.update(func() {
-		if o.stage.isCompletedBy(why) {
+		if o.stage.isCompletedBy(why, p.wasCutShort) {
 			o.stage = replayComplete
 		} else {
-			o.stage = replayInterrupted
+			o.stage, p.wasCutShort = replayInterrupted, true
 		}
 	})
 }
 
 // isCompletedBy reports whether a connection that ends at this stage had no more to deliver.
-func (s replayStage) isCompletedBy(end error) bool {
+func (s replayStage) isCompletedBy(end error, isRetry bool) bool {
 	switch s {
-	case replayInMessage:
-		return errors.Is(end, io.EOF)
+	case replayInMessage: // some origins never end their last line
+		return isRetry && errors.Is(end, io.EOF)
 	case replayCommitting: // a message has asked for the end
 		return errors.Is(end, errEnded) || errors.Is(end, errTopicEnded) || errors.Is(end, errReconnect)
 	default:

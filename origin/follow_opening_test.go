@@ -59,6 +59,7 @@ func TestInterruptedReplayOpensNothing(t *testing.T) {
 	for name, interrupt := range map[string]func(*puppetStream){
 		"the commit fails":      func(s *puppetStream) { s.Event("2", "refused") },
 		"the connection breaks": func(s *puppetStream) { s.Send("id: 2\nda").Cut() },
+		"the response ends":     func(s *puppetStream) { s.Send("id: 2\nda").End() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			followStory(t, func(t *testing.T, o *puppetOrigin, l *ledger, s *Source) {
@@ -78,4 +79,13 @@ func TestInterruptedReplayOpensNothing(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOriginThatNeverEndsItsLastLineOpens(t *testing.T) {
+	followStory(t, func(t *testing.T, o *puppetOrigin, _ *ledger, s *Source) {
+		wantOpen := awaitReplay(t, s)
+		o.WantRequest("").Open().Event("1", "a").Send(": bye").End()
+		o.WantRequest("1").Open().Send(": bye").End()
+		wantOpen(0, true)
+	})
 }

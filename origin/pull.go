@@ -41,6 +41,8 @@ type pull struct {
 	polls  polls
 	keys   *plannedKeys // nil = the Source has no KeyPlan
 	isOpen bool         // it counts as an open stream
+
+	wasCutShort bool // an opening has ended as replayInterrupted
 }
 
 // newPull returns a pull whose first attempt follows a pause. silence has passed of its EventTimeout.
@@ -107,6 +109,8 @@ func (p *pull) run(ctx context.Context) error {
 		p.nextURL, wait, served = p.health.Ended(err)
 		if ctx.Err() != nil {
 			p.release(client, false)
+			// This end is no failure, and the connection may have reset the backoff.
+			p.pause.failures = min(p.pause.failures, max(p.health.Failures()-1, 0))
 			break
 		}
 		endedCleanly := served && errors.Is(err, io.EOF) || errors.Is(err, errReconnect)
@@ -236,7 +240,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		p.health.Awaited(awaited)
 	}
 	err = p.read(ctx, connection, opening)
-	opening.finish(err)
+	p.finishOpening(opening, err)
 	if p.reader.isWaiting() {
 		p.health.Stalled(health.LoginFailed)
 	}
