@@ -26,6 +26,7 @@ type scoreboard struct {
 	onUnknown     string             // "", "gap", "empty", "untyped", "retry", a status, or a response header
 	sendsValues   bool               // to a connection that does not resume
 	heartbeat     time.Duration
+	loading       time.Duration // from the header to the replay or the values
 	hold          time.Duration // a long poll: it ends after events, or after this long
 	buffer        int           // bytes
 	holdsHeader   bool          // until the buffer is full, as nginx does
@@ -91,6 +92,7 @@ func (b *scoreboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else if !b.holdsHeader {
 		w.WriteHeader(http.StatusOK)
 	}
+	time.Sleep(b.loading)
 	if b.sendsValues && !isKnown {
 		for n := sent - matches + 1; n <= sent; n++ {
 			io.WriteString(out, scoreOf(n))

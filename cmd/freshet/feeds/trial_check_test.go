@@ -318,3 +318,30 @@ func TestCheckTriesEachURL(t *testing.T) {
 		wantReport(t, feed, inProcess{routes}, "replay ok", "url 1 warning", "url 3 ok", "url 4 LOSS")
 	})
 }
+
+func TestCheckFindsALateReplayOfATemplate(t *testing.T) {
+	const template = `template: "http://o/{name}", prefix: live/, event_key: "{match}"`
+	const late, warning = 400 * time.Millisecond, "first response warning"
+	for name, c := range map[string]struct {
+		feed              string
+		interval, loading time.Duration
+		want              string
+	}{
+		"late replay":   {template, time.Second, late, warning},
+		"late values":   {template, time.Hour, late, warning},
+		"prompt replay": {template, time.Second, 20 * time.Millisecond, "replay ok"},
+		"prompt values": {template, time.Hour, 0, "current values ok"},
+		"no template":   {scoresFeed, time.Second, late, "replay ok"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				origin := &scoreboard{
+					id: hashes, history: 50, onUnknown: "gap", sendsValues: true, heartbeat: 15 * time.Second,
+					interval: c.interval, loading: c.loading,
+				}
+				wantReport(t, c.feed, origin.start(), c.want)
+				time.Sleep(c.loading) // the origin's last handler returns
+			})
+		})
+	}
+}

@@ -78,7 +78,8 @@ func Run(ctx context.Context, o Origin, watch time.Duration) (Report, error) {
 	}
 	report := Report{e.judgeIDs(), e.judgeReplay()}
 	report = append(report, e.judgeOtherURLs()...)
-	return append(report, e.judgeUnknownIDs(), e.judgeValues(), e.judgeSilence(), e.judgeBuffering()), nil
+	report = append(report, e.judgeUnknownIDs(), e.judgeValues(), e.judgeSilence(), e.judgeBuffering())
+	return append(report, e.judgeFirstResponse()...), nil
 }
 
 func (e *examination) urls() int { return max(len(e.Feed.URL), 1) }
