@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"freshet/origin"
-	"freshet/ringbuf"
 )
 
 // Where events keep the origin's ids, a topic's log says where to resume, but only from its first event on. Until
@@ -14,7 +13,7 @@ import (
 
 // bareIDs is the additional state of such a topicCursor.
 type bareIDs struct {
-	from     time.Time // no record is written before, since most topics have an event by then
+	from     time.Time // a pull that goes on writes no record before, since most topics have an event by then
 	hasEvent atomic.Bool
 }
 
@@ -26,7 +25,7 @@ func (b *bareIDs) allowsRecord(ctx context.Context, log *cursorLog) bool {
 	if b == nil {
 		return true
 	}
-	if b.isOver() || time.Now().Before(b.from) {
+	if b.isOver() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, silenceLoadTimeout)
@@ -52,7 +51,7 @@ func (d *demand) needsBareIDs(source *origin.Source, topic string) bool {
 func (d *demand) loadBareID(p *topicPull, log *cursorLog, topic string, viewers origin.Bookmark, wasOpen bool) origin.Bookmark {
 	p.cursor = newTopicCursor(log, d.logs, p.source.Name, topic)
 	p.cursor.bare = &bareIDs{from: time.Now().Add(topicRecordPause)}
-	if _, err := ringbuf.ParsePosition(viewers.Cursor); viewers.Cursor != "" && err != nil {
+	if _, isPosition := relayPosition(viewers.Cursor); viewers.Cursor != "" && !isPosition {
 		return viewers // an id of the origin, which may be older than the record
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, silenceLoadTimeout)

@@ -82,15 +82,32 @@ func (d *demand) loadBookmark(p *topicPull, records *cursorLog, topic, viewersID
 	if sse.UsableID(viewersID) && p.source.ResumesFromEvents() {
 		d.node.SetOriginID(topic, viewersID)
 	}
+	// A viewer who has seen the topic empty is owed all its events, and no log can tell that some are missing.
+	if at, ok := relayPosition(viewersID); ok && at.Seq == 0 {
+		wasOpen = true
+	}
 	viewers := origin.Bookmark{Place: origin.Place{Cursor: viewersID}}
 	switch {
 	case needsTopicCursors(p.source):
 		p.cursor = newTopicCursor(records, d.logs, p.source.Name, topic)
-		return p.cursor.load(p.ctx, wasOpen)
+		if recorded := p.cursor.load(p.ctx, wasOpen); recorded.Connected {
+			return recorded
+		}
 	case d.needsBareIDs(p.source, topic):
 		return d.loadBareID(p, records, topic, viewers, wasOpen)
+	case p.source.ResumesFromEvents():
+		return viewers
 	}
-	return viewers
+	return origin.Bookmark{Connected: wasOpen}
+}
+
+// relayPosition parses an id that a relay has made. An origin's id can have the same form, as in a Redis stream,
+// but then its epoch is far from the present.
+func relayPosition(id string) (at ringbuf.Position, ok bool) {
+	const year = 365 * 24 * time.Hour
+	at, err := ringbuf.ParsePosition(id)
+	began := time.Unix(int64(at.Epoch>>ringbuf.RandomBits), 0)
+	return at, err == nil && time.Since(began).Abs() < year
 }
 
 // followOrigin runs the pull's source. Once the topic is open and shows its mark, if it has one, it answers the

@@ -1,6 +1,7 @@
 package feeds
 
 import (
+	"encoding/json"
 	"net/http"
 	"testing"
 	"time"
@@ -43,4 +44,64 @@ func TestTopicReopensWithARefusedID(t *testing.T) {
 		s.origin.WantRequest("").Open().Events(9, 9)
 		(<-asked).Want(anyGap, "9 9")
 	})
+}
+
+// visitEmptyTopic lets one viewer come and go before the first event, and returns the id that it resumes with.
+func (s *stage) visitEmptyTopic(greeting string) (id string) {
+	s.t.Helper()
+	asked := s.askState()
+	s.origin.WantRequest("").Open().Send(greeting)
+	var response struct{ ID string }
+	if err := json.Unmarshal([]byte(<-asked), &response); err != nil {
+		s.t.Fatal(err)
+	}
+	time.Sleep(5 * time.Second)
+	return response.ID
+}
+
+func TestEmptyTopicResumesForAViewerWhoReturns(t *testing.T) {
+	for kind, c := range map[string]struct{ feeds, want string }{
+		"plain":  {plainTemplate, `1 {"k":1,"n":1}`},
+		"mapped": {mappedTemplate, goalLine(1)},
+	} {
+		var id string
+		visit := func(s *stage) { id = s.visitEmptyTopic("id: 0\n\n") }
+		comeBack := func(s *stage) {
+			asked := s.Ask("t", id)
+			s.origin.WantRequest("0").Open().Send(goals(1, 1))
+			(<-asked).Want(c.want)
+		}
+		t.Run(kind+" reload", func(t *testing.T) {
+			play(t, c.feeds, func(s *stage) {
+				visit(s)
+				s.reloadSources()
+				comeBack(s)
+			})
+		})
+		t.Run(kind+" restart", func(t *testing.T) { playRestart(t, c.feeds, visit, comeBack) })
+	}
+}
+
+func TestEmptyTopicWithoutAnIDHasAGapForAViewerWhoReturns(t *testing.T) {
+	for _, feeds := range []string{mappedTemplate, `feeds: [{template: "http://o/{topic}", event_key: "{k}", resume: none}]`} {
+		play(t, feeds, func(s *stage) {
+			id := s.visitEmptyTopic(":\n")
+			s.reloadSources()
+			asked := s.Ask("t", id)
+			s.origin.WantRequest("").Open().Send(goals(2, 2))
+			(<-asked).Want(anyGap, goalLine(2))
+		})
+	}
+}
+
+func TestOriginsIDIsNotTakenForAPosition(t *testing.T) {
+	for _, id := range []string{"5-0", "1798000000000-0"} {
+		play(t, plainTemplate, func(s *stage) {
+			s.visitEmptyTopic("id: 1799000000000-0\n\n")
+			s.reloadSources()
+			asked := s.Ask("t", id)
+			s.origin.WantRequest(id).Open()
+			<-asked
+		})
+	}
 }
