@@ -234,6 +234,9 @@ func (d *demand) Wanted(topic, from, id string, known bool) {
 	}
 	t.source = source
 	if len(t.wanters) == 0 {
+		if !t.pulled() && !known { // the last pull is being stopped, so the viewer waits for the next one's replay
+			t.id, t.open = id, false
+		}
 		t.expiry.Reset(d.lease)
 		t.visit = visit{began: time.Now(), served: time.Now()}
 		d.tellWatched(t)

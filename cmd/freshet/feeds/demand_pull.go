@@ -148,6 +148,9 @@ func (d *demand) finishPull(p *topicPull, topic string, open bool, err error) (s
 		if err := d.node.End(p.ctx, topic); err != nil {
 			return http.StatusServiceUnavailable
 		}
+		if !d.lastEvent(topic).IsZero() { // viewers may lack some events, and the log tells them of the end
+			return cluster.SourceOpen
+		}
 		return answer.Status
 	case errors.As(err, &answer):
 		return answer.Status

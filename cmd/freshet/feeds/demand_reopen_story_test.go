@@ -1,10 +1,13 @@
 package feeds
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"testing"
 	"time"
+
+	"freshet/ringbuf"
 )
 
 // leaveUntilClosed lets the last viewer go, and waits until the topic's connection has closed.
@@ -43,6 +46,43 @@ func TestTopicReopensWithARefusedID(t *testing.T) {
 		s.origin.WantRequest("2").Status(http.StatusGone)
 		s.origin.WantRequest("").Open().Events(9, 9)
 		(<-asked).Want(anyGap, "9 9")
+	})
+}
+
+func TestTopicThatHasEndedMeanwhileStaysReadable(t *testing.T) {
+	play(t, plainTemplate, func(s *stage) {
+		l, p := s.openFor("t", "")
+		l.leaveUntilClosed(p.sendScore(1).sendScore(2))
+
+		asked := s.Ask("t", "1")
+		s.origin.WantRequest("2").Status(http.StatusNoContent)
+		(<-asked).Want("2 2-nil", "end")
+		wantAnswer(t, s.askState(), "2-nil", time.Now(), 0)
+	})
+}
+
+// heldRecords commits a record only when the test lets it.
+type heldRecords struct {
+	cursorNode
+	release chan struct{}
+}
+
+func (h heldRecords) CommitBatch(ctx context.Context, batch []ringbuf.Submission) {
+	<-h.release
+	h.cursorNode.CommitBatch(ctx, batch)
+}
+
+func TestViewerOfAClosingTopicWaitsForTheReplay(t *testing.T) {
+	play(t, plainTemplate, func(s *stage) {
+		records := heldRecords{s.feeds.demand.cursors, make(chan struct{})}
+		s.feeds.demand.cursors = records
+		s.visitEmptyTopic("id: 0\n\n")
+
+		asked := s.askState()
+		time.Sleep(time.Millisecond)
+		close(records.release)
+		s.origin.WantRequest("0").Open().sendScore(1)
+		wantAnswer(t, asked, "1-nil", time.Now(), replayQuiet)
 	})
 }
 
