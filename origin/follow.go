@@ -40,12 +40,14 @@ func (s *Source) Follow(ctx context.Context, topic string, at Place, open bool, 
 }
 
 // FollowFrom is Follow with more than a Place. EventTimeout goes on where the topic's previous Follow has left it,
-// or from LastEvent if that is more. A Bookmark that is Connected must come from TopicBookmarked, and the Log must
-// still have the events up to it. Unlike a viewer's id, its Cursor also counts if ResumesFromEvents is false.
+// or from LastEvent if that is more. A Bookmark that is Connected and has a Cursor must come from TopicBookmarked,
+// and the Log must still have the events up to it. Unlike a viewer's id, that Cursor also counts if
+// ResumesFromEvents is false. Connected without a Cursor says that events may have been missed.
 //
 // It calls opened later than Follow, and perhaps on another goroutine: when the origin's replay is committed. That
 // counts as over when the stream has been quiet for 30 ms, has been read for 250 ms, or ends. In the middle of an
-// event it waits for up to two seconds. If the connection ends there, or a commit fails, the next one calls opened.
+// event it waits for up to two seconds. If the connection ends there or breaks, or a commit fails, the next one
+// calls opened. A second end counts as the end of the replay, unless it is a break inside an event.
 func (s *Source) FollowFrom(ctx context.Context, topic string, at Bookmark, open bool, opened func()) error {
 	return s.follow(ctx, topic, at, open, opener{opened: opened, awaitsReplay: true})
 }

@@ -24,7 +24,7 @@ const (
 	replayInMessage                    // the same, except for the start of another message
 	replayCommitting
 	replayComplete    // the connection has ended
-	replayInterrupted // it has ended with a message that is not committed
+	replayInterrupted // it has ended, and more may have been on its way
 )
 
 // An opener is the callback for a pull's connections, and says when to call it.
@@ -48,6 +48,7 @@ type opening struct {
 	began time.Time   // zero = begin was not called
 	timer *time.Timer // calls report; nil = it does not run
 	stage replayStage
+	isDue bool // report has been called, or is about to be
 }
 
 // newOpening returns the opening of a connection, or nil if nobody waits for its replay. whenUp is for the pull's health.
@@ -98,27 +99,29 @@ func (o *opening) noteCommitted(r *reader) {
 	})
 }
 
-// finishOpening is called when the connection has ended. If that has interrupted a message or its commit, the
-// next connection reports instead.
-func (p *pull) finishOpening(o *opening, why error) {
+// finish is called when the connection has ended. If that has interrupted the replay, the next connection
+// reports instead. isRetry says that an earlier one was interrupted.
+func (o *opening) finish(why error, isRetry bool) (isInterrupted bool) {
 	o.update(func() {
-		if o.stage.isCompletedBy(why, p.wasCutShort) {
+		if o.isDue || o.stage.isCompletedBy(why, isRetry) {
 			o.stage = replayComplete
 		} else {
-			o.stage, p.wasCutShort = replayInterrupted, true
+			o.stage, isInterrupted = replayInterrupted, true
 		}
 	})
+	return isInterrupted
 }
 
 // isCompletedBy reports whether a connection that ends at this stage had no more to deliver.
 func (s replayStage) isCompletedBy(end error, isRetry bool) bool {
+	wasAskedFor := errors.Is(end, errEnded) || errors.Is(end, errTopicEnded) || errors.Is(end, errReconnect)
 	switch s {
 	case replayInMessage: // some origins never end their last line
 		return isRetry && errors.Is(end, io.EOF)
-	case replayCommitting: // a message has asked for the end
-		return errors.Is(end, errEnded) || errors.Is(end, errTopicEnded) || errors.Is(end, errReconnect)
-	default:
-		return true
+	case replayCommitting:
+		return wasAskedFor
+	default: // some origins never close a connection in order
+		return isRetry || wasAskedFor || errors.Is(end, io.EOF)
 	}
 }
 
@@ -128,14 +131,16 @@ func (o *opening) update(change func()) {
 		return
 	}
 	o.mu.Lock()
-	change()
-	if o.timer != nil {
-		o.timer.Stop()
-		o.timer = nil
+	if o.timer != nil && !o.timer.Stop() {
+		o.isDue = true
 	}
+	o.timer = nil
+	change()
 	wait, mayReport := o.timeLeft()
 	if mayReport && wait > 0 {
 		o.timer = time.AfterFunc(wait, o.report)
+	} else if mayReport {
+		o.isDue = true
 	}
 	o.mu.Unlock()
 	if mayReport && wait <= 0 {

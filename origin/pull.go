@@ -93,6 +93,7 @@ func (p *pull) run(ctx context.Context) error {
 	for wait := time.Until(p.pause.until); p.await(ctx, wait) == nil; {
 		client := p.source.clients.acquire()
 		p.caller.client = client.Client
+		wasCutShort := p.wasCutShort
 		err := p.stream(ctx)
 		if ctx.Err() == nil || !errors.Is(err, context.Cause(ctx)) && !errors.Is(err, ctx.Err()) { // else the attempt has not failed
 			p.caller.failed(err)
@@ -128,6 +129,9 @@ func (p *pull) run(ctx context.Context) error {
 		}
 		if p.final(ctx, err) {
 			return err
+		}
+		if p.wasCutShort && !wasCutShort && p.isAwaited() && errors.Is(err, io.EOF) {
+			wait = 0 // the origin may be well, and its retry longer than viewers wait
 		}
 		p.pause = pause{time.Now().Add(wait), p.health.Failures()}
 		level := p.level
@@ -230,6 +234,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	defer p.keys.use(connection, disconnect)()
 	p.log.Log(ctx, p.level, "feed open", "resume", resume)
 
+	wasOpen := p.everOpen
 	if err := p.begin(ctx, resume != ""); err != nil {
 		return err
 	}
@@ -240,7 +245,9 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		p.health.Awaited(awaited)
 	}
 	err = p.read(ctx, connection, opening)
-	p.finishOpening(opening, err)
+	if isInterrupted := opening.finish(err, p.wasCutShort); isInterrupted {
+		p.wasCutShort, p.everOpen = true, wasOpen
+	}
 	if p.reader.isWaiting() {
 		p.health.Stalled(health.LoginFailed)
 	}

@@ -2,6 +2,7 @@ package feeds
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -59,7 +60,7 @@ func TestWaitForTheReplayIsBounded(t *testing.T) {
 		"no event": {streamTemplate, func(s *stage) { s.origin.WantRequest("").Open() }, `"events":[]`, replayQuiet},
 		"a poll":   {pollTemplate, func(s *stage) { s.Poll(`[{"k":"score"}]`) }, "score", 0},
 		"the connection ends": {streamTemplate, func(s *stage) {
-			s.origin.WantRequest("").Open().sendScore(1).Cut()
+			s.origin.WantRequest("").Open().sendScore(1).w.Close()
 		}, "1-nil", time.Millisecond},
 		"the topic ends": {streamTemplate, func(s *stage) {
 			s.origin.WantRequest("").Open().sendScore(1).Send("event: freshet.end\ndata:\n\n")
@@ -80,6 +81,50 @@ func TestWaitForTheReplayIsBounded(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBrokenConnectionOpensNoTopic(t *testing.T) {
+	play(t, streamTemplate, func(s *stage) {
+		asked := s.askState()
+		s.origin.WantRequest("").Open().sendScore(1).Cut()
+		s.origin.WantRequest("1").Open().sendScore(2)
+		wantAnswer(t, asked, "2-nil", time.Now(), replayQuiet)
+
+		time.Sleep(time.Hour)
+		asked = s.askState()
+		s.origin.WantRequest("2").Open().Cut()
+		s.origin.WantRequest("2").Open().sendScore(3).Cut() // so this is how the origin closes
+		wantAnswer(t, asked, "3-nil", time.Now(), 0)
+	})
+}
+
+func TestUnfinishedLastLineDelaysNoViewer(t *testing.T) {
+	const lastLines = "retry: 10000\n: bye"
+	play(t, streamTemplate, func(s *stage) {
+		began, asked := time.Now(), s.askState()
+		s.origin.WantRequest("").Open().sendScore(1).Send(lastLines).w.Close()
+		s.origin.WantRequest("1").Open().Send(lastLines).w.Close()
+		wantAnswer(t, asked, "1-nil", began, time.Millisecond)
+		time.Sleep(time.Second)
+		if n := len(s.origin.requests); n > 0 {
+			t.Errorf("%d more requests before the origin's retry has passed", n)
+		}
+	})
+}
+
+func TestAnswerAfterAnInterruptedReplayIsFinal(t *testing.T) {
+	play(t, streamTemplate, func(s *stage) {
+		asked := s.askState()
+		s.origin.WantRequest("").Open().sendScore(1).Send("data: [DONE]\n").w.Close()
+		s.origin.WantRequest("1").Status(http.StatusNoContent)
+		wantAnswer(t, asked, "1-nil", time.Now(), 0)
+	})
+	play(t, streamTemplate, func(s *stage) {
+		asked := s.askState()
+		s.origin.WantRequest("").Open().Cut()
+		s.origin.WantRequest("").Status(http.StatusNotFound)
+		wantAnswer(t, asked, `"status":404`, time.Now(), 0)
+	})
 }
 
 // A commit between the regions takes longer than replayLimit. The last relay gets events by way of its region's parent.
