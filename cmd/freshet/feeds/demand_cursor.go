@@ -60,13 +60,14 @@ type topicCursor struct {
 	topics      *topic.Set
 	feed, topic string
 	moved       chan struct{} // capacity 1
-	bare        *bareIDs      // nil = the cursor is recorded after events too
+	isBare      bool          // it records only until the first event
 
 	// Owned by the goroutine of the pull.
 	cursor string
 	newest string // the id of the topic's newest event
 
-	pending atomic.Pointer[topicRecord] // nil = all is recorded
+	pending  atomic.Pointer[topicRecord] // nil = all is recorded
+	hasEvent atomic.Bool                 // the pull has committed one
 }
 
 func newTopicCursor(log *cursorLog, topics *topic.Set, feed, topic string) *topicCursor {
@@ -137,9 +138,21 @@ func (c *topicCursor) noteCommit(id string) {
 }
 
 func (c *topicCursor) noteEvent() {
-	if c != nil && c.bare != nil {
-		c.bare.hasEvent.Store(true)
+	if c != nil {
+		c.hasEvent.Store(true)
 	}
+}
+
+// isOver reports whether the topic's log now says where to resume.
+func (c *topicCursor) isOver() bool { return c.isBare && c.hasEvent.Load() }
+
+// isEventless reports whether the topic has had no event, as far as this relay knows.
+func (c *topicCursor) isEventless() bool {
+	if c.hasEvent.Load() {
+		return false
+	}
+	ring := c.topics.CompleteLog(c.topic)
+	return ring == nil || ring.LastEvent().IsZero()
 }
 
 // noteBookmark ignores a cursor that has not moved, since the pull may be in the middle of a message.
@@ -147,7 +160,7 @@ func (c *topicCursor) noteBookmark(b origin.Bookmark) {
 	if len(b.Cursor) > maxTopicCursor {
 		b.Cursor = ""
 	}
-	if c == nil || b.Cursor == c.cursor || c.bare.isOver() {
+	if c == nil || b.Cursor == c.cursor || c.isOver() {
 		return
 	}
 	c.cursor = b.Cursor
@@ -180,19 +193,18 @@ func (c *topicCursor) startRecording(ctx context.Context) (stop func()) {
 }
 
 func (c *topicCursor) recordMoves(ctx context.Context) {
-	if c.bare != nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Until(c.bare.from)):
-		}
-	}
+	began := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.moved:
 		}
-		c.record(ctx)
+		if time.Since(began) < topicRecordPause && c.isEventless() {
+			c.wake() // most topics have an event after the pause, and then do not count for eventlessPerDay
+		} else {
+			c.record(ctx)
+		}
 		select {
 		case <-ctx.Done():
 			return
@@ -204,7 +216,7 @@ func (c *topicCursor) recordMoves(ctx context.Context) {
 // record commits the pending record. After an error it stays pending.
 func (c *topicCursor) record(ctx context.Context) {
 	r := c.pending.Load()
-	if r == nil || !c.bare.allowsRecord(ctx, c.log) {
+	if r == nil || c.isOver() || !c.isAdmitted(ctx) {
 		return
 	}
 	if err := c.log.commit(ctx, r.body()); err != nil {
@@ -212,4 +224,15 @@ func (c *topicCursor) record(ctx context.Context) {
 		return
 	}
 	c.pending.CompareAndSwap(r, nil)
+}
+
+// isAdmitted applies eventlessPerDay.
+func (c *topicCursor) isAdmitted(ctx context.Context) bool {
+	if !c.isEventless() {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, silenceLoadTimeout)
+	defer cancel()
+	c.log.newest(ctx, topicRecordKey) // a log that has records is admitted
+	return c.log.admit()
 }

@@ -251,3 +251,25 @@ func TestFewBareIDsAreRecorded(t *testing.T) {
 		}
 	})
 }
+
+func TestFewEmptyTopicsOfAMappedTemplateAreRecorded(t *testing.T) {
+	play(t, mappedTemplate, func(s *stage) {
+		s.feeds.demand.eventless.AllowN(time.Now(), eventlessPerDay-1)
+		s.feeds.demand.eventless.SetLimit(1e-9) // no turn comes back
+		for _, c := range []struct {
+			topic, events string
+			isKept        bool
+		}{{"lively", goals(1, 1), true}, {"a", ":\n", true}, {"b", ":\n", false}, {"c", goals(1, 1), true}} {
+			asked := s.Ask(c.topic, "")
+			p := s.origin.WantRequest("").Open().Send("id: 0\n\n")
+			l := <-asked
+			p.Send(c.events)
+			time.Sleep(5 * time.Second)
+			l.leaveUntilClosed(p)
+			log, _ := s.node.Inspect(s.t.Context(), agree.CursorLog+c.topic)
+			if isKept := log.Ring != nil && log.Ring.Head().Seq > 0; isKept != c.isKept {
+				t.Errorf("the id of %s is recorded: %v, want %v", c.topic, isKept, c.isKept)
+			}
+		}
+	})
+}
