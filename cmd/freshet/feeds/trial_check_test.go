@@ -345,3 +345,35 @@ func TestCheckFindsALateReplayOfATemplate(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckWarnsOnlyOfAPauseBeforeValues(t *testing.T) {
+	const template = `template: "http://o/{name}", prefix: live/, event_key: "{match}"`
+	const value = "data: {\"match\":1}\n\n"
+	for name, c := range map[string]struct {
+		chunks []string // with a pause after each
+		warns  bool
+	}{
+		"greeting":    {[]string{"event: hello\ndata: {}\n\n", value}, true},
+		"large value": {[]string{value[:9], value[9:]}, false},
+		"live ticker": {[]string{":\n", value, value, value, value}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			origin := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set("Content-Type", "text/event-stream")
+				for _, chunk := range c.chunks {
+					io.WriteString(w, chunk)
+					time.Sleep(400 * time.Millisecond)
+				}
+				<-r.Context().Done()
+			})
+			report, err := checkFeed(t, template, inProcess{origin})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if warns := report[len(report)-1].Subject == "first response"; warns != c.warns {
+				t.Errorf("%s: warns = %v, want %v", name, warns, c.warns)
+			}
+			time.Sleep(time.Minute) // the origin's last handler returns
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package feedcheck
 
 import (
+	"bytes"
 	"cmp"
 	"compress/gzip"
 	"context"
@@ -53,6 +54,11 @@ type entry struct {
 	isEvent   bool
 	isOpening bool
 	delay     time.Duration // since the first response's header
+	pause     time.Duration // the longest in its response so far, except inside an event
+}
+
+func (e entry) is(event sse.Event) bool {
+	return e.isEvent && e.ID == event.ID && e.Type == event.Type && bytes.Equal(e.Data, event.Data)
 }
 
 // A reaction is how an origin has said that it cannot resume after an id.
@@ -122,12 +128,15 @@ type stream struct {
 
 	openingEnds time.Time // zero = the response has no opening
 	events      int
+	lastText    time.Time     // when the header or the last chunk came
+	pause       time.Duration // see entry
 }
 
 // read calls progressed after each chunk.
 func (s *stream) read(ctx context.Context, response *http.Response, progressed func()) {
 	s.responses++
 	isFirst, openedAt := s.responses == 1, time.Now()
+	s.lastText = openedAt
 	if isFirst {
 		s.takeFirstHeader(response.Header)
 	}
@@ -181,6 +190,10 @@ func (s *stream) take(chunk []byte) {
 		return
 	}
 	now := time.Now()
+	if !s.decoder.Partial() {
+		s.pause = max(s.pause, now.Sub(s.lastText))
+	}
+	s.lastText = now
 	isOpening := now.Before(s.openingEnds)
 	place, events, comments := s.decoder.LastEventID(), s.events, s.decoder.Comments()
 	s.decoder.Feed(chunk)
@@ -189,7 +202,7 @@ func (s *stream) take(chunk []byte) {
 		s.reaction.sentGap = s.reaction.sentGap || event.Type == sse.TypeGap && s.responses == 1
 		isSkipped := slices.Contains(s.skip, cmp.Or(event.Type, "message"))
 		if !event.Control() && !isSkipped {
-			s.add(entry{Event: event.Clone(), isEvent: true, isOpening: isOpening})
+			s.add(entry{Event: event.Clone(), isEvent: true, isOpening: isOpening, pause: s.pause})
 			place = cmp.Or(event.ID, place)
 		}
 	}

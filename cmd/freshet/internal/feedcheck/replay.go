@@ -1,7 +1,6 @@
 package feedcheck
 
 import (
-	"bytes"
 	"context"
 	"slices"
 
@@ -85,9 +84,8 @@ func (r *replay) follow(got *record) bool {
 		if !e.isEvent || r.isComplete() {
 			continue
 		}
-		want := r.wanted[r.matched]
 		switch {
-		case e.ID == want.ID && e.Type == want.Type && bytes.Equal(e.Data, want.Data):
+		case e.is(r.wanted[r.matched]):
 			r.matched++
 		case r.matched == 0 && e.ID != "":
 			r.surplus++
