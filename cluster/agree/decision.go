@@ -45,7 +45,8 @@ type (
 		Topic  string
 		Erased bool
 	}
-	// Answer is the result of Publish. If that has ended a topic which is shown here, it waits for Over.
+	// Answer is the result of Publish. If that has ended a topic which is shown here, it waits for Over,
+	// or for the deadline of the publish.
 	Answer struct {
 		Ticket uint64
 		Result Result
