@@ -193,18 +193,19 @@ func (c *topicCursor) startRecording(ctx context.Context) (stop func()) {
 }
 
 func (c *topicCursor) recordMoves(ctx context.Context) {
-	began := time.Now()
+	// Most topics have an event by then, and so do not count for eventlessPerDay.
+	eventlessFrom := time.Now().Add(topicRecordPause)
+	defer time.AfterFunc(topicRecordPause, c.wake).Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.moved:
 		}
-		if time.Since(began) < topicRecordPause && c.isEventless() {
-			c.wake() // most topics have an event after the pause, and then do not count for eventlessPerDay
-		} else {
-			c.record(ctx)
+		if c.pending.Load() == nil || time.Now().Before(eventlessFrom) && c.isEventless() {
+			continue
 		}
+		c.record(ctx)
 		select {
 		case <-ctx.Done():
 			return

@@ -273,3 +273,16 @@ func TestFewEmptyTopicsOfAMappedTemplateAreRecorded(t *testing.T) {
 		}
 	})
 }
+
+func TestFirstEventAfterAGreetingIsRecordedAtOnce(t *testing.T) {
+	play(t, mappedTemplate, func(s *stage) {
+		asked := s.Ask("t", "")
+		p := s.origin.WantRequest("").Open().Send("id: 0\n\n")
+		<-asked
+		p.Send(goals(1, 1))
+		time.Sleep(time.Millisecond)
+		if log, _ := s.node.Inspect(s.t.Context(), agree.CursorLog+"t"); log.Ring == nil || log.Ring.Head().Seq != 1 {
+			t.Error("want one record")
+		}
+	})
+}
