@@ -130,7 +130,7 @@ func (p *pull) run(ctx context.Context) error {
 		if p.final(ctx, err) {
 			return err
 		}
-		if p.wasCutShort && !wasCutShort && p.isAwaited() && errors.Is(err, io.EOF) {
+		if p.wasCutShort && !wasCutShort && p.isAwaited() {
 			wait = 0 // the origin may be well, and its retry longer than viewers wait
 		}
 		p.pause = pause{time.Now().Add(wait), p.health.Failures()}
@@ -173,6 +173,9 @@ func (p *pull) final(ctx context.Context, err error) bool {
 	if p.isFinalAnswer(err) {
 		if slices.Contains([]int{400, 401, 403}, status.Status) && p.source.mayWarn() {
 			p.log.Warn("topic refused by its origin", "error", p.source.Describe(status))
+		}
+		if status.Status == 204 {
+			return p.checkEnd(ctx) == nil // else ask again
 		}
 		return true
 	}

@@ -1,6 +1,7 @@
 package origin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -32,6 +33,18 @@ func (p *pull) checkOpening(ctx context.Context, resumed bool) error {
 		return err
 	}
 	p.checkProof(ctx)
+	return nil
+}
+
+// checkEnd is for a topic that has ended while nobody pulled it. If the origin was not asked for a replay, the
+// topic's last events may be missing.
+func (p *pull) checkEnd(ctx context.Context) error {
+	if !p.awaitsReplay || p.newest == "" {
+		return nil
+	}
+	if loss := cmp.Or(p.continuity.Opened(""), p.continuity.Event()); loss != continuity.None {
+		return p.gap(ctx, p.topic, p.holeHere(gapReason(loss)))
+	}
 	return nil
 }
 

@@ -104,12 +104,17 @@ func (d *demand) want(ctx context.Context, source *origin.Source, topic, lastEve
 	defer d.node.Unwant(topic)
 	// Subscribers stop waiting after five seconds. What they get then must not pass for the origin's state.
 	const reporter, patience = "template", 3 * time.Second
+	const mayBeServed = 4900 * time.Millisecond // their wait has begun a moment earlier
+	var again <-chan time.Time
 	began, overdue := time.Now(), time.After(patience)
 	defer d.logs.SourceUp(reporter, topic)
 	for open := false; ; {
 		select {
 		case <-overdue:
 			d.logs.SourceDown(reporter, topic, began)
+		case <-again:
+			d.node.Unwant(topic)
+			d.node.Want(topic, lastEventID)
 		case <-ctx.Done():
 			return nil
 		case status := <-answers:
@@ -118,12 +123,15 @@ func (d *demand) want(ctx context.Context, source *origin.Source, topic, lastEve
 				if source.EventTimeout > 0 { // a relay that has just joined has missed the report of a mark
 					d.feeds.awaitOutagesResumed(ctx)
 				}
-				open, overdue = true, nil
+				open, overdue, again = true, nil, nil
 				d.logs.SourceUp(reporter, topic)
 				opened()
 			case open: // the subscribers read the log, which also tells them of an end
 			case status == cluster.SourceNone:
 				return nil
+			case status != http.StatusNoContent && time.Since(began) >= mayBeServed:
+				// No refusal reaches a stream that has begun, so the topic stays down until it opens.
+				again = time.After(max(source.MissFor, time.Second))
 			case status == cluster.SourceFull:
 				return overLimit("feeds.max_pulls", source.MaxPulls, "feed %s pulls %d topics already, and all have subscribers", source.Name, source.MaxPulls)
 			case status == cluster.SourceRate:

@@ -61,6 +61,38 @@ func TestTopicThatHasEndedMeanwhileStaysReadable(t *testing.T) {
 	})
 }
 
+func TestTopicThatHasEndedWithoutAReplayIsPartial(t *testing.T) {
+	for _, feeds := range []string{plainTemplate, mappedTemplate, `feeds: [{template: "http://o/{topic}", resume: none}]`} {
+		play(t, feeds, func(s *stage) {
+			l, p := s.openFor("t", "")
+			l.leaveUntilClosed(p.Send("key: 1\ndata: {\"k\":1}\n\n"))
+			for range 2 {
+				asked := s.askState()
+				(<-s.origin.requests).Status(http.StatusNoContent)
+				wantAnswer(t, asked, `"partial"`, time.Now(), 0)
+				time.Sleep(10 * time.Second)
+			}
+		})
+	}
+}
+
+func TestLateRefusalLeavesTheTopicDownUntilItOpens(t *testing.T) {
+	play(t, plainTemplate, func(s *stage) {
+		asked := s.Ask("t", "")
+		slow := s.origin.WantRequest("")
+		l := <-asked
+		slow.Status(http.StatusNotFound)
+		s.origin.WantNone(4 * time.Second)
+		s.origin.WantRequest("").Status(http.StatusNotFound)
+		l.WantSources("down")
+
+		s.origin.WantRequest("").Open().Events(1, 1)
+		time.Sleep(time.Second)
+		l.Want("1 1")
+		l.WantSources("up")
+	})
+}
+
 // heldRecords commits a record only when the test lets it.
 type heldRecords struct {
 	cursorNode

@@ -86,7 +86,7 @@ func TestWaitForTheReplayIsBounded(t *testing.T) {
 func TestBrokenConnectionOpensNoTopic(t *testing.T) {
 	play(t, streamTemplate, func(s *stage) {
 		asked := s.askState()
-		s.origin.WantRequest("").Open().sendScore(1).Cut()
+		s.origin.WantRequest("").Open().Send("retry: 10000\n\n").sendScore(1).Cut()
 		s.origin.WantRequest("1").Open().sendScore(2)
 		wantAnswer(t, asked, "2-nil", time.Now(), replayQuiet)
 
