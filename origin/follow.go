@@ -46,8 +46,8 @@ func (s *Source) Follow(ctx context.Context, topic string, at Place, open bool, 
 //
 // It calls opened later than Follow, and perhaps on another goroutine: when the origin's replay is committed. That
 // counts as over when the stream has been quiet for 30 ms, has been read for 250 ms, or ends. In the middle of an
-// event it waits for up to two seconds. If the connection ends there or breaks, or a commit fails, the next one
-// calls opened. A second end counts as the end of the replay, unless it is a break inside an event.
+// event it waits for up to two seconds. After a read error, an EOF inside an event or a failed commit, the next
+// connection calls opened instead. On that retry, any EOF completes the replay, as does a read error between events.
 func (s *Source) FollowFrom(ctx context.Context, topic string, at Bookmark, open bool, opened func()) error {
 	return s.follow(ctx, topic, at, open, opener{opened: opened, awaitsReplay: true})
 }

@@ -120,7 +120,7 @@ func (s replayStage) isCompletedBy(end error, isRetry bool) bool {
 		return isRetry && errors.Is(end, io.EOF)
 	case replayCommitting:
 		return wasAskedFor
-	default: // some origins never close a connection in order
+	default: // some origins always close with a reset
 		return isRetry || wasAskedFor || errors.Is(end, io.EOF)
 	}
 }

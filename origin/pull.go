@@ -93,7 +93,7 @@ func (p *pull) run(ctx context.Context) error {
 	for wait := time.Until(p.pause.until); p.await(ctx, wait) == nil; {
 		client := p.source.clients.acquire()
 		p.caller.client = client.Client
-		wasCutShort := p.wasCutShort
+		isRetry := p.wasCutShort
 		err := p.stream(ctx)
 		if ctx.Err() == nil || !errors.Is(err, context.Cause(ctx)) && !errors.Is(err, ctx.Err()) { // else the attempt has not failed
 			p.caller.failed(err)
@@ -130,8 +130,8 @@ func (p *pull) run(ctx context.Context) error {
 		if p.final(ctx, err) {
 			return err
 		}
-		if p.wasCutShort && !wasCutShort && p.isAwaited() {
-			wait = 0 // the origin may be well, and its retry longer than viewers wait
+		if p.wasCutShort && !isRetry && p.isAwaited() {
+			wait = 0 // retry once without delay: the origin's retry interval may exceed the viewers' wait
 		}
 		p.pause = pause{time.Now().Add(wait), p.health.Failures()}
 		level := p.level

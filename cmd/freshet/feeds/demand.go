@@ -233,22 +233,20 @@ func (d *demand) Wanted(topic, from, id string, known bool) {
 		d.topics[topic] = t
 	}
 	t.source = source
+	isClosing := len(t.wanters) == 0 && !t.pulled()
+	if !known && (t.over || isClosing) { // the viewer waits for the next pull's replay
+		t.id, t.open = id, false
+	}
 	if len(t.wanters) == 0 {
-		if !t.pulled() && !known { // the last pull is being stopped, so the viewer waits for the next one's replay
-			t.id, t.open = id, false
-		}
 		t.expiry.Reset(d.lease)
 		t.visit = visit{began: time.Now(), served: time.Now()}
 		d.tellWatched(t)
 	}
 	t.wanters[from] = time.Now().Add(d.lease)
 	t.unused = time.Time{}
-	if t.over {
-		if known { // the relay has missed the answer, and no longer wants the topic when it gets it
-			d.node.Sourced(topic, from, t.status)
-			return
-		}
-		t.id, t.open = id, false
+	if t.over && known { // the relay has missed the answer, and no longer wants the topic when it gets it
+		d.node.Sourced(topic, from, t.status)
+		return
 	}
 	if t.open {
 		d.node.Sourced(topic, from, cluster.SourceOpen)

@@ -148,11 +148,7 @@ func (c *topicCursor) isOver() bool { return c.isBare && c.hasEvent.Load() }
 
 // isEventless reports whether the topic has had no event, as far as this relay knows.
 func (c *topicCursor) isEventless() bool {
-	if c.hasEvent.Load() {
-		return false
-	}
-	ring := c.topics.CompleteLog(c.topic)
-	return ring == nil || ring.LastEvent().IsZero()
+	return !c.hasEvent.Load() && lastEventTime(c.topics, c.topic).IsZero()
 }
 
 // noteBookmark ignores a cursor that has not moved, since the pull may be in the middle of a message.
@@ -193,7 +189,7 @@ func (c *topicCursor) startRecording(ctx context.Context) (stop func()) {
 }
 
 func (c *topicCursor) recordMoves(ctx context.Context) {
-	// Most topics have an event by then, and so do not count for eventlessPerDay.
+	// Delay an empty topic's first record: most get an event soon, and then do not count for eventlessPerDay.
 	eventlessFrom := time.Now().Add(topicRecordPause)
 	defer time.AfterFunc(topicRecordPause, c.wake).Stop()
 	for {
@@ -202,7 +198,8 @@ func (c *topicCursor) recordMoves(ctx context.Context) {
 			return
 		case <-c.moved:
 		}
-		if c.pending.Load() == nil || time.Now().Before(eventlessFrom) && c.isEventless() {
+		isDelayed := time.Now().Before(eventlessFrom) && c.isEventless()
+		if isDelayed || c.pending.Load() == nil {
 			continue
 		}
 		c.record(ctx)

@@ -32,7 +32,7 @@ func (d *demand) loadBareID(p *topicPull, log *cursorLog, topic string, viewers 
 	ctx, cancel := context.WithTimeout(p.ctx, silenceLoadTimeout)
 	defer cancel()
 	recorded := p.cursor.load(ctx, wasOpen)
-	if recorded.Cursor == "" || !d.lastEvent(topic).IsZero() { // the log may have come meanwhile
+	if recorded.Cursor == "" || !lastEventTime(d.logs, topic).IsZero() { // the log may have come meanwhile
 		return viewers
 	}
 	return recorded

@@ -227,6 +227,15 @@ func TestBareIDAfterAGapOutlastsARestart(t *testing.T) {
 	})
 }
 
+// countRecords returns how many records were written to a topic's cursor log.
+func (s *stage) countRecords(topic string) uint64 {
+	log, _ := s.node.Inspect(s.t.Context(), agree.CursorLog+topic)
+	if log.Ring == nil {
+		return 0
+	}
+	return log.Ring.Head().Seq
+}
+
 func TestFewBareIDsAreRecorded(t *testing.T) {
 	play(t, quietTemplate, func(s *stage) {
 		s.feeds.demand.eventless.AllowN(time.Now(), eventlessPerDay-2)
@@ -241,8 +250,7 @@ func TestFewBareIDsAreRecorded(t *testing.T) {
 			l := <-asked
 			p.Events(1, c.events)
 			time.Sleep(5 * time.Second)
-			log, _ := s.node.Inspect(s.t.Context(), agree.CursorLog+c.topic)
-			if isKept := log.Ring != nil && log.Ring.Head().Seq > 0; isKept != c.isKept {
+			if isKept := s.countRecords(c.topic) > 0; isKept != c.isKept {
 				t.Errorf("the id of %s is recorded: %v, want %v", c.topic, isKept, c.isKept)
 			}
 			time.Sleep(10 * time.Second) // a silence record takes no second turn
@@ -266,8 +274,7 @@ func TestFewEmptyTopicsOfAMappedTemplateAreRecorded(t *testing.T) {
 			p.Send(c.events)
 			time.Sleep(5 * time.Second)
 			l.leaveUntilClosed(p)
-			log, _ := s.node.Inspect(s.t.Context(), agree.CursorLog+c.topic)
-			if isKept := log.Ring != nil && log.Ring.Head().Seq > 0; isKept != c.isKept {
+			if isKept := s.countRecords(c.topic) > 0; isKept != c.isKept {
 				t.Errorf("the id of %s is recorded: %v, want %v", c.topic, isKept, c.isKept)
 			}
 		}
@@ -281,8 +288,8 @@ func TestFirstEventAfterAGreetingIsRecordedAtOnce(t *testing.T) {
 		<-asked
 		p.Send(goals(1, 1))
 		time.Sleep(time.Millisecond)
-		if log, _ := s.node.Inspect(s.t.Context(), agree.CursorLog+"t"); log.Ring == nil || log.Ring.Head().Seq != 1 {
-			t.Error("want one record")
+		if n := s.countRecords("t"); n != 1 {
+			t.Errorf("the cursor log has %d records, want 1", n)
 		}
 	})
 }

@@ -104,7 +104,7 @@ func (d *demand) want(ctx context.Context, source *origin.Source, topic, lastEve
 	defer d.node.Unwant(topic)
 	// Subscribers stop waiting after five seconds. What they get then must not pass for the origin's state.
 	const reporter, patience = "template", 3 * time.Second
-	const mayBeServed = 4900 * time.Millisecond // their wait has begun a moment earlier
+	const subscriberWait = 4900 * time.Millisecond // their five seconds start just before this call
 	var again <-chan time.Time
 	began, overdue := time.Now(), time.After(patience)
 	defer d.logs.SourceUp(reporter, topic)
@@ -129,8 +129,8 @@ func (d *demand) want(ctx context.Context, source *origin.Source, topic, lastEve
 			case open: // the subscribers read the log, which also tells them of an end
 			case status == cluster.SourceNone:
 				return nil
-			case status != http.StatusNoContent && time.Since(began) >= mayBeServed:
-				// No refusal reaches a stream that has begun, so the topic stays down until it opens.
+			case status != http.StatusNoContent && time.Since(began) >= subscriberWait:
+				// Subscribers already have a 200, so they cannot get the error. Keep the topic down, and retry.
 				again = time.After(max(source.MissFor, time.Second))
 			case status == cluster.SourceFull:
 				return overLimit("feeds.max_pulls", source.MaxPulls, "feed %s pulls %d topics already, and all have subscribers", source.Name, source.MaxPulls)

@@ -148,7 +148,7 @@ func (d *demand) finishPull(p *topicPull, topic string, open bool, err error) (s
 		if err := d.node.End(p.ctx, topic); err != nil {
 			return http.StatusServiceUnavailable
 		}
-		if !d.lastEvent(topic).IsZero() { // viewers may lack some events, and the log tells them of the end
+		if !lastEventTime(d.logs, topic).IsZero() { // viewers may lack some events, and the log tells them of the end
 			return cluster.SourceOpen
 		}
 		return answer.Status

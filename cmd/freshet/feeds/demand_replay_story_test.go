@@ -93,7 +93,7 @@ func TestBrokenConnectionOpensNoTopic(t *testing.T) {
 		time.Sleep(time.Hour)
 		asked = s.askState()
 		s.origin.WantRequest("2").Open().Cut()
-		s.origin.WantRequest("2").Open().sendScore(3).Cut() // so this is how the origin closes
+		s.origin.WantRequest("2").Open().sendScore(3).Cut() // a second reset ends the replay
 		wantAnswer(t, asked, "3-nil", time.Now(), 0)
 	})
 }
@@ -105,10 +105,7 @@ func TestUnfinishedLastLineDelaysNoViewer(t *testing.T) {
 		s.origin.WantRequest("").Open().sendScore(1).Send(lastLines).w.Close()
 		s.origin.WantRequest("1").Open().Send(lastLines).w.Close()
 		wantAnswer(t, asked, "1-nil", began, time.Millisecond)
-		time.Sleep(time.Second)
-		if n := len(s.origin.requests); n > 0 {
-			t.Errorf("%d more requests before the origin's retry has passed", n)
-		}
+		s.origin.WantNone(time.Second)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"freshet/cluster"
+	"freshet/relay/topic"
 )
 
 // A template's event_timeout counts only while a topic has viewers. A Source keeps that time from one pull to the
@@ -84,7 +85,7 @@ func (d *demand) watchedFor(_ context.Context, topic string) (time.Duration, err
 // timeoutStart returns the time from which a new pull's event_timeout counts. downSince is zero unless it has expired.
 // wasOpen says that the pull continues another.
 func (d *demand) timeoutStart(p *topicPull, s scope, wasOpen bool) (start, downSince time.Time) {
-	lastEvent := d.lastEvent(s.Pattern)
+	lastEvent := lastEventTime(d.logs, s.Pattern)
 	if lastEvent.IsZero() && !wasOpen && !d.feeds.outages.isInherited(s) {
 		p.silence.late, p.silence.endLate = context.WithTimeout(p.ctx, lateLoadPatience)
 		return time.Time{}, time.Time{}
@@ -149,9 +150,9 @@ func (d *demand) longestWatched(ctx context.Context, topic string) time.Duration
 	return longest
 }
 
-// lastEvent returns zero if the topic has had no event.
-func (d *demand) lastEvent(topic string) time.Time {
-	if ring := d.logs.CompleteLog(topic); ring != nil {
+// lastEventTime returns zero if the topic has had no event.
+func lastEventTime(logs *topic.Set, name string) time.Time {
+	if ring := logs.CompleteLog(name); ring != nil {
 		return ring.LastEvent()
 	}
 	return time.Time{}
@@ -160,7 +161,7 @@ func (d *demand) lastEvent(topic string) time.Time {
 // SaveSilence is an optional method of origin.Log.
 func (d *demand) SaveSilence(ctx context.Context, topic string, silence func() time.Duration) {
 	p := d.activePull(topic)
-	lastEvent := d.lastEvent(topic)
+	lastEvent := lastEventTime(d.logs, topic)
 	passed := silence()
 	r := silenceRecord{LastEvent: millisecondsOf(lastEvent), Silence: passed.Milliseconds()}
 	switch s := (scope{p.source.Name, topic}); {

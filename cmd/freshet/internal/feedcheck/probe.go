@@ -54,11 +54,12 @@ type entry struct {
 	isEvent   bool
 	isOpening bool
 	delay     time.Duration // since the first response's header
-	pause     time.Duration // the longest in its response so far, except inside an event
+	pause     time.Duration // the response's longest silence before it, not counting those inside an event
 }
 
 func (e entry) is(event sse.Event) bool {
-	return e.isEvent && e.ID == event.ID && e.Type == event.Type && bytes.Equal(e.Data, event.Data)
+	hasSameContent := e.Type == event.Type && bytes.Equal(e.Data, event.Data)
+	return e.isEvent && e.ID == event.ID && hasSameContent
 }
 
 // A reaction is how an origin has said that it cannot resume after an id.
