@@ -152,6 +152,9 @@ func (n *Node) Run(ctx context.Context) error {
 	n.process = binary.BigEndian.Uint64(random[4:])
 	config := agree.Config{Name: n.Name, History: n.History.Folder != "", Alone: n.Alone, Nonce: binary.BigEndian.Uint32(random[:4]), Limits: n.Limits, Topics: n.Topics, Keys: n.PublishKeys, Linger: n.Linger, Forget: n.Forget, Ended: n.Ended}
 	config.ForgetKeys = n.ForgetKeys
+	if !n.Alone {
+		config.Expect = n.Expect
+	}
 	if n.configure != nil {
 		n.configure(&config)
 	}

@@ -75,6 +75,9 @@ func wantLog(t *testing.T, r *relay, topic, want string) {
 	time.Sleep(2 * time.Second)
 	var ring *ringbuf.Ring
 	r.rings.change(func() { ring = r.Rings.(latestRings).byTopic[topic] })
+	if ring == nil {
+		t.Fatalf("%s does not open at %s", topic, r.Name)
+	}
 	got := ""
 	for _, e := range readLog(ring, ring.Oldest().Seq()) {
 		key, _ := ringbuf.KeyOf(e.Body)
@@ -233,44 +236,72 @@ func TestHistoryUnwritten(t *testing.T) {
 	})
 }
 
-// The other relay's copy repairs a damaged history, whichever of them owns the topic. Only what
-// both have lost is a gap.
+// The other relay's copy repairs a damaged history, whichever of them owns the topic or starts
+// first. Only what both have lost is a gap.
 func TestHistoryRepairedByPeer(t *testing.T) {
 	for _, x := range []struct{ r1, r2, want string }{
 		{"a", "", "a b c keys=3"}, {"b", "", "a b c keys=3"}, {"c", "", "a b c keys=3"},
 		{"", "a", "a b c keys=3"}, {"", "b", "a b c keys=3"}, {"", "c", "a b c keys=3"},
 		{"b", "b", "a GAP c keys=2 partial"}, {"c", "c", "a b GAP keys=2 partial"},
 	} {
-		t.Run(x.r1+"-"+x.r2, func(t *testing.T) {
-			onNetwork(t, 0, func(t *testing.T, c *testCluster) {
-				folders := []string{t.TempDir(), t.TempDir()}
-				start := func() {
-					c.relays = nil
-					for i, folder := range folders {
-						c.add(fmt.Sprint("r", i+1), keyedHistory(folder), func(n *Node) { n.Expect = 2 })
+		for _, lead := range []time.Duration{0, 2 * time.Minute} {
+			t.Run(fmt.Sprintf("%s-%s/%v", x.r1, x.r2, lead), func(t *testing.T) {
+				onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+					startPair(t, c, damagedPair(t, c, x.r1, x.r2), lead)
+					for _, r := range c.relays {
+						wantLog(t, r, "t", x.want)
 					}
-					c.relays[0].waitMembers(t, 2)
-				}
-				start()
-				for _, key := range []string{"a", "b", "c"} {
-					commitPage(t, c.relays[0], "t", key)
-				}
-				synctest.Wait()
-				for i, key := range []string{x.r1, x.r2} {
-					if folders[i] = copyAfterCrash(t, folders[i]); key != "" {
-						damageAt(t, folders[i], key, false)
-					}
-				}
-				for _, r := range c.relays {
-					r.stop()
-				}
-				start()
-				for _, r := range c.relays {
-					wantLog(t, r, "t", x.want)
-				}
+				})
 			})
+		}
+	}
+}
+
+// A damaged relay that waits for more relays does not keep its topic from one that is ready.
+func TestHistoryDamageBelowExpect(t *testing.T) {
+	for _, names := range [][2]string{{"r1", "r2"}, {"r2", "r1"}} { // each should own the topic once
+		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+			folders := damagedPair(t, c, "c", "")
+			ready := c.add(names[0], keyedHistory(t.TempDir()))
+			ready.waitMembers(t, 1)
+			c.add(names[1], keyedHistory(folders[0]), func(n *Node) { n.Expect = 3 })
+			time.Sleep(time.Minute)
+			wantLog(t, ready, "t", "a b GAP keys=2 partial")
 		})
 	}
+}
+
+// startPair starts two relays that expect each other. The first is alone for lead.
+func startPair(t *testing.T, c *testCluster, folders [2]string, lead time.Duration) {
+	t.Helper()
+	expectBoth := func(n *Node) { n.Expect = 2 }
+	first := c.add("r1", keyedHistory(folders[0]), expectBoth)
+	time.Sleep(lead)
+	c.add("r2", keyedHistory(folders[1]), expectBoth)
+	first.waitMembers(t, 2)
+}
+
+// damagedPair returns the histories of two crashed relays whose topic t has the keys a, b and c.
+// Each is damaged at its key, unless that is empty.
+func damagedPair(t *testing.T, c *testCluster, key1, key2 string) [2]string {
+	t.Helper()
+	folders := [2]string{t.TempDir(), t.TempDir()}
+	startPair(t, c, folders, 0)
+	for _, key := range []string{"a", "b", "c"} {
+		commitPage(t, c.relays[0], "t", key)
+	}
+	synctest.Wait()
+	for i, key := range []string{key1, key2} {
+		folders[i] = copyAfterCrash(t, folders[i])
+		if key != "" {
+			damageAt(t, folders[i], key, false)
+		}
+	}
+	for _, r := range c.relays {
+		r.stop()
+	}
+	c.relays = nil
+	return folders
 }
 
 func TestHistoryOfNewerFormat(t *testing.T) {

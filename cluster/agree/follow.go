@@ -54,7 +54,7 @@ func (r *Relay) follow(t *topic) {
 		r.at(t, u.retry)
 		return
 	}
-	if r.awaitsRecollections(t) {
+	if r.awaitsRecollections(t) || r.awaitsRepair(t) {
 		return
 	}
 	to, direct := r.parent(t)

@@ -135,6 +135,13 @@ func (r *Relay) RestoreLoss(now time.Time, name string, loss Loss) {
 	r.Rerecord([]string{name})
 }
 
+// awaitsRepair reports whether a damaged log waits for more relays, which may have what it lacks. Once it has an
+// owner, its gaps are final. The cluster's own logs do not wait, nor does one that another relay asks for.
+func (r *Relay) awaitsRepair(t *topic) bool {
+	isAskedFor := len(t.waiting)+len(t.awaitOwner) > 0
+	return t.damage != nil && r.mostReached < r.cfg.Expect && !isInternal(t.name) && !isAskedFor
+}
+
 // holed reports whether the log has gap events where another relay may have the real ones.
 func (t *topic) holed() bool { return t.damage != nil && t.damage.holed == t.target() }
 

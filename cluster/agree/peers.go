@@ -117,6 +117,7 @@ func (r *Relay) addPeer(m Member) *peer {
 // resetLink follows a change of the connection to a relay: what was under way with it begins again.
 func (r *Relay) resetLink(name string) {
 	r.views++
+	r.mostReached = max(r.mostReached, r.Reached())
 	r.countMajority()
 	r.askWhatIsForgotten(name)
 	for _, t := range r.sorted() {

@@ -39,6 +39,10 @@ type Config struct {
 	// ForgetKeys replaces Forget for a topic that has a state, unless it is pulled for its
 	// subscribers; 0: Forget.
 	ForgetKeys time.Duration
+
+	// Expect is how many relays, this one included, must have been reached before it goes on from a
+	// damaged history.
+	Expect int
 }
 
 // Relay is one relay's part of the protocol. One goroutine calls its methods. After each call, Take returns what to send and to do.
@@ -62,6 +66,7 @@ type Relay struct {
 	lastLost    instant            // when a relay last disappeared without having said that it leaves; zero: none has
 	vacancies   []instant          // the same for each such relay that has not come back or been replaced, ascending
 	majority    majority           // see vouch.go
+	mostReached int                // the highest that Reached has been
 
 	surveyed   map[string]Surveyed // each relay's latest answer; see Unsafe
 	surveyedAt uint64              // views when surveyed was last emptied
@@ -156,6 +161,7 @@ func New(cfg Config) *Relay {
 		promises: map[string]keptPromise{},
 	}
 	r.key = r.newKey()
+	r.mostReached = r.Reached()
 	r.fixedRule.Limits, r.statePart = cfg.Limits, statePartBytes
 	return r
 }
