@@ -54,7 +54,7 @@ func (r *Relay) follow(t *topic) {
 		r.at(t, u.retry)
 		return
 	}
-	if r.awaitsRecollections(t) || r.awaitsRepair(t) {
+	if r.withholdsRestored(t) {
 		return
 	}
 	to, direct := r.parent(t)

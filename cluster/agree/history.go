@@ -129,6 +129,7 @@ func (r *Relay) Restore(now time.Time, p Page) {
 	r.applyCopy(t, c)
 	r.reveal(t, t.log.head())
 	t.log.repeat(p.Evicted)
+	t.restoreHoles(&p)
 	r.memory.restoring = true
 	for _, s := range t.log.spans {
 		r.sawEpoch(s.Epoch)
@@ -164,4 +165,9 @@ func (r *Relay) Restored(now time.Time) {
 			l.noteVanished(Position{Epoch: l.spans.newest(), Seq: l.head() + 1})
 		}
 	}
+}
+
+// withholdsRestored reports whether a restored log must not get an owner yet, here or at another relay.
+func (r *Relay) withholdsRestored(t *topic) bool {
+	return r.awaitsRecollections(t) || r.awaitsRepair(t)
 }

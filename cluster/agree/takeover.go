@@ -153,9 +153,12 @@ func (r *Relay) decideTakeover(t *topic) {
 	for _, name := range slices.Sorted(maps.Keys(c.answers)) {
 		a := c.answers[name]
 		other := claim{epoch: a.Lineage.newest(), spans: a.Lineage, head: a.Head}
-		if other.beats(top) || other.epoch == top.epoch && (other.head > top.head || other.head == top.head && t.holed()) {
+		if other.beats(top) || other.epoch == top.epoch && other.head > top.head {
 			top, c.fetchFrom = other, name
 		}
+	}
+	if c.fetchFrom == "" && t.holed() {
+		c.fetchFrom = t.sameLogAt()
 	}
 	if len(top.spans) == 0 && r.now.Before(c.until) && len(r.members(false)) < len(r.members(true)) {
 		r.at(t, c.until) // nobody knows the topic so far. A relay that cannot be reached now may know it
@@ -172,7 +175,7 @@ func (r *Relay) decideTakeover(t *topic) {
 }
 
 func (r *Relay) onPull(t *topic, from string, m Pull) {
-	if t.promise.epoch != m.Epoch || t.promise.to != from || t.role != follower || r.awaitsRecollections(t) {
+	if t.promise.epoch != m.Epoch || t.promise.to != from || t.role != follower || r.withholdsRestored(t) {
 		return
 	}
 	r.checkBeforeCopy(t, from, m.Lineage)

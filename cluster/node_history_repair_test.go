@@ -1,0 +1,137 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The other relay's copy repairs a damaged history, whichever of them owns the topic or starts
+// first. Only what both have lost is a gap.
+func TestHistoryRepairedByPeer(t *testing.T) {
+	for _, x := range []struct{ r1, r2, want string }{
+		{"a", "", "a b c keys=3"}, {"b", "", "a b c keys=3"}, {"c", "", "a b c keys=3"},
+		{"", "a", "a b c keys=3"}, {"", "b", "a b c keys=3"}, {"", "c", "a b c keys=3"},
+		{"b", "b", "a GAP c keys=2 partial"}, {"c", "c", "a b GAP keys=2 partial"},
+	} {
+		for _, lead := range []time.Duration{0, 2 * time.Minute} {
+			t.Run(fmt.Sprintf("%s-%s/%v", x.r1, x.r2, lead), func(t *testing.T) {
+				onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+					startPair(t, c, damagedPair(t, c, x.r1, x.r2), lead)
+					for _, r := range c.relays {
+						wantLog(t, r, "t", x.want)
+					}
+				})
+			})
+		}
+	}
+}
+
+// A damaged relay that waits for more relays does not keep its topic from one that is ready.
+func TestHistoryDamageBelowExpect(t *testing.T) {
+	for _, names := range [][2]string{{"r1", "r2"}, {"r2", "r1"}} { // each should own the topic once
+		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+			folders := damagedPair(t, c, "c", "")
+			ready := c.add(names[0], keyedHistory(t.TempDir()))
+			ready.waitMembers(t, 1)
+			c.add(names[1], keyedHistory(folders[0]), func(n *Node) { n.Expect = 3 })
+			time.Sleep(time.Minute)
+			wantLog(t, ready, "t", "a b GAP keys=2 partial")
+		})
+	}
+}
+
+// The first start rewrites a damaged history. Its gaps can still be repaired after the next.
+func TestHistoryRepairedAfterRestart(t *testing.T) {
+	for _, key := range []string{"a", "b", "c"} {
+		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+			folders := damagedPair(t, c, key, "")
+			for range 2 {
+				early := c.add("r1", keyedHistory(folders[0]), func(n *Node) { n.Expect = 2 })
+				time.Sleep(10 * time.Second)
+				early.stop()
+				c.relays = nil
+			}
+			startPair(t, c, folders, 0)
+			for _, r := range c.relays {
+				wantLog(t, r, "t", "a b c keys=3")
+			}
+		})
+	}
+}
+
+// The relay that stops last has the newest epoch, which does not make its damaged copy the best.
+func TestHistoryRepairedFromOlderEpoch(t *testing.T) {
+	for _, key := range []string{"a", "b", "c"} {
+		for last := range 2 {
+			onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+				folders := damagedPair(t, c, "", "")
+				startPair(t, c, folders, 0)
+				time.Sleep(10 * time.Second)
+				c.relays[1-last].stop()
+				time.Sleep(10 * time.Second)
+				c.relays[last].stop()
+				c.relays = nil
+				damageAt(t, folders[last], key, false)
+				if last == 1 {
+					folders[0], folders[1] = folders[1], folders[0]
+				}
+				startPair(t, c, folders, time.Minute) // the damaged one is first, and so the candidate
+				for _, r := range c.relays {
+					wantLog(t, r, "t", "a b c keys=3")
+				}
+			})
+		}
+	}
+}
+
+// A relay that is starting too does not end the wait for the one that has the copy.
+func TestHistoryRepairedByThirdRelay(t *testing.T) {
+	for _, key := range []string{"a", "b", "c"} {
+		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+			folders := damagedPair(t, c, key, "")
+			expectAll := func(n *Node) { n.Expect = 3 }
+			c.add("r2", keyedHistory(folders[0]), expectAll) // ranks before r1
+			c.add("r1", keyedHistory(t.TempDir()), expectAll).Pin("t")
+			time.Sleep(time.Minute)
+			c.add("r3", keyedHistory(folders[1]), expectAll).waitMembers(t, 3)
+			for _, r := range c.relays {
+				wantLog(t, r, "t", "a b c keys=3")
+			}
+		})
+	}
+}
+
+// startPair starts two relays that expect each other. The first is alone for lead.
+func startPair(t *testing.T, c *testCluster, folders [2]string, lead time.Duration) {
+	t.Helper()
+	expectBoth := func(n *Node) { n.Expect = 2 }
+	first := c.add("r1", keyedHistory(folders[0]), expectBoth)
+	time.Sleep(lead)
+	c.add("r2", keyedHistory(folders[1]), expectBoth)
+	first.waitMembers(t, 2)
+}
+
+// damagedPair returns the histories of two crashed relays whose topic t has the keys a, b and c.
+// Each is damaged at its key, unless that is empty.
+func damagedPair(t *testing.T, c *testCluster, key1, key2 string) [2]string {
+	t.Helper()
+	folders := [2]string{t.TempDir(), t.TempDir()}
+	startPair(t, c, folders, 0)
+	for _, key := range []string{"a", "b", "c"} {
+		commitPage(t, c.relays[0], "t", key)
+	}
+	synctest.Wait()
+	for i, key := range []string{key1, key2} {
+		folders[i] = copyAfterCrash(t, folders[i])
+		if key != "" {
+			damageAt(t, folders[i], key, false)
+		}
+	}
+	for _, r := range c.relays {
+		r.stop()
+	}
+	c.relays = nil
+	return folders
+}
