@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,10 +50,7 @@ func TestHistoryRepairedAfterRestart(t *testing.T) {
 		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
 			folders := damagedPair(t, c, key, "")
 			for range 2 {
-				early := c.add("r1", keyedHistory(folders[0]), func(n *Node) { n.Expect = 2 })
-				time.Sleep(10 * time.Second)
-				early.stop()
-				c.relays = nil
+				runBelowExpect(c, folders[0])
 			}
 			startPair(t, c, folders, 0)
 			for _, r := range c.relays {
@@ -101,6 +100,53 @@ func TestHistoryRepairedByThirdRelay(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Of several damaged copies, the one with the most events stays.
+func TestHistoryRepairedFromBestCopy(t *testing.T) {
+	for worse := range 2 {
+		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+			folders := damagedPair(t, c, "b", "b")
+			damageAt(t, folders[worse], "a", false)
+			startPair(t, c, folders, time.Minute)
+			for _, r := range c.relays {
+				wantLog(t, r, "t", "a GAP c keys=2 partial")
+			}
+		})
+	}
+}
+
+// A disk that is older than the loss does not hide it, even if the damaged relay cannot tell what it has lost.
+func TestHistoryNotRepairedByOldDisk(t *testing.T) {
+	for _, losesIndex := range []bool{false, true} {
+		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+			folders := damagedPair(t, c, "", "")
+			alone := c.add("r1", keyedHistory(folders[0]))
+			alone.waitMembers(t, 1)
+			commitPage(t, alone, "t", "d")
+			alone.stop()
+			c.relays = nil
+			damageAt(t, folders[0], "d", false)
+			for name := range readFolder(t, folders[0]) {
+				if losesIndex && name[0] != '0' {
+					must(t, os.Remove(filepath.Join(folders[0], name)))
+				}
+			}
+			runBelowExpect(c, folders[0])
+			startPair(t, c, [2]string{folders[1], folders[0]}, time.Minute)
+			for _, r := range c.relays {
+				wantLog(t, r, "t", "a b c GAP keys=3 partial")
+			}
+		})
+	}
+}
+
+// runBelowExpect starts a relay, and stops it before it has met another.
+func runBelowExpect(c *testCluster, folder string) {
+	r := c.add("r1", keyedHistory(folder), func(n *Node) { n.Expect = 2 })
+	time.Sleep(10 * time.Second)
+	r.stop()
+	c.relays = nil
 }
 
 // startPair starts two relays that expect each other. The first is alone for lead.

@@ -3,7 +3,6 @@ package agree
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -99,7 +98,7 @@ func (r *Relay) restoreDamage(t *topic, p *Page) {
 
 // restoreHoles is called after a page is applied. It finds the holes that an earlier start has bridged and not settled.
 func (t *topic) restoreHoles(p *Page) {
-	if p.Loss != (Loss{}) && slices.ContainsFunc(p.Copy.Entries, func(e Entry) bool { return e.isLoss() }) {
+	if p.Loss != (Loss{}) && hasLoss(p.Copy.Entries) {
 		t.damage.holed = t.log
 	}
 }
@@ -141,28 +140,6 @@ func (r *Relay) RestoreLoss(now time.Time, name string, loss Loss) {
 		r.setEnded(t, loss.Ended)
 	}
 	r.Rerecord([]string{name})
-}
-
-// awaitsRepair reports whether a damaged log waits for more relays, which may have what it lacks. Once it has an
-// owner, its gaps are final. The cluster's own logs do not wait, and no log is kept from a relay that is ready.
-func (r *Relay) awaitsRepair(t *topic) bool {
-	if t.damage == nil || r.mostReached >= r.cfg.Expect || isInternal(t.name) {
-		return false
-	}
-	return !slices.ContainsFunc(r.members(false), func(m Member) bool { return m.State == Ready })
-}
-
-// sameLogAt returns a relay that has answered a candidate with the same positions as its own; empty: none has.
-func (t *topic) sameLogAt() string {
-	l := t.target()
-	for _, name := range slices.Sorted(maps.Keys(t.cand.answers)) {
-		a := t.cand.answers[name]
-		shared, _ := common(l.spans, l.head(), a.Lineage, a.Head)
-		if shared == l.head() && shared == a.Head {
-			return name
-		}
-	}
-	return ""
 }
 
 // holed reports whether the log has gap events where another relay may have the real ones.

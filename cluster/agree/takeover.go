@@ -191,6 +191,11 @@ func (r *Relay) onPulled(t *topic, from string, m Pulled) {
 	if t.role != candidate || t.cand.epoch != m.Epoch || t.cand.fetchFrom != from {
 		return
 	}
+	if t.repairsNothing(from, &m.Copy) { // choose again, as if the sender had no log
+		t.cand.answers[from], t.cand.fetchFrom = Have{}, ""
+		r.decideTakeover(t)
+		return
+	}
 	r.checkCopy(t, from, &m.Copy)
 	r.receive(t, m.Copy)
 	r.becomeOwner(t, m.Epoch, "takeover")

@@ -1,0 +1,52 @@
+package agree
+
+import (
+	"maps"
+	"slices"
+)
+
+// A damaged log (history_loss.go) can be repaired until it has an owner. Then its gaps are final.
+
+// awaitsRepair reports whether a damaged log waits for more relays, which may have what it lacks. An unbounded loss
+// does not wait, since no other disk can show that it has everything. No log is kept from a relay that is ready.
+func (r *Relay) awaitsRepair(t *topic) bool {
+	isRepairable := t.damage != nil && !t.damage.Unbounded && !isInternal(t.name)
+	if !isRepairable || r.mostReached >= r.cfg.Expect {
+		return false
+	}
+	return !slices.ContainsFunc(r.members(false), func(m Member) bool { return m.State == Ready })
+}
+
+// sameLogAt returns a relay that has answered a candidate with the same positions as its own; empty: none has.
+func (t *topic) sameLogAt() string {
+	l := t.target()
+	for _, name := range slices.Sorted(maps.Keys(t.cand.answers)) {
+		a := t.cand.answers[name]
+		shared, _ := common(l.spans, l.head(), a.Lineage, a.Head)
+		if shared == l.head() && shared == a.Head {
+			return name
+		}
+	}
+	return ""
+}
+
+// repairsNothing reports whether a copy that was pulled to fill holes has holes too, and no more events.
+func (t *topic) repairsNothing(from string, c *Copy) bool {
+	if !t.holed() || from != t.sameLogAt() || c.Ended != 0 {
+		return false
+	}
+	l := t.target()
+	return hasLoss(c.Entries) && countIntact(c.Entries) <= countIntact(l.after(l.base, l.head()))
+}
+
+func hasLoss(entries []Entry) bool { return countIntact(entries) < len(entries) }
+
+func countIntact(entries []Entry) int {
+	n := 0
+	for i := range entries {
+		if !entries[i].isLoss() {
+			n++
+		}
+	}
+	return n
+}
