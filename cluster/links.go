@@ -58,6 +58,7 @@ type peer struct {
 	link         *link
 	since        time.Time // when link came up, or when the last one ended
 	reportedDown bool      // onDown was called for the last one
+	outOfView    bool      // it was kept only for its link
 	otherRegion  atomic.Bool
 	cancel       context.CancelFunc // stops dialing; nil: the peer dials
 	questions    *http.Transport    // nil: none was asked since the last link ended
@@ -187,15 +188,8 @@ func (ls *Links) setPeers(ctx context.Context, members []Member) {
 		}
 	}
 	for name, p := range ls.peers {
-		if here[name] || p.link != nil { // a working link counts for more than gossip
-			continue
-		}
-		if p.cancel != nil {
-			p.cancel()
-		}
-		delete(ls.peers, name)
-		ls.records[name].goneSince = now
-		if !p.reportedDown {
+		p.outOfView = !here[name]
+		if ls.removeIfGone(p) && !p.reportedDown {
 			gone = append(gone, name)
 		}
 	}
@@ -203,6 +197,32 @@ func (ls *Links) setPeers(ctx context.Context, members []Member) {
 	for _, name := range gone {
 		ls.onDown(name)
 	}
+}
+
+// removeIfGone removes a peer that is neither in view nor linked, and reports whether it did. The caller holds mu.
+func (ls *Links) removeIfGone(p *peer) bool {
+	if !p.outOfView || p.link != nil { // a working link counts for more than gossip
+		return false
+	}
+	if p.cancel != nil {
+		p.cancel()
+	}
+	delete(ls.peers, p.name)
+	ls.records[p.name].goneSince = time.Now()
+	return true
+}
+
+// giveUp removes a relay that left the view before its link ended, and reports whether it did.
+func (ls *Links) giveUp(name string) bool {
+	ls.mu.Lock()
+	p := ls.peers[name]
+	isRemoved := p != nil && ls.removeIfGone(p)
+	mustReport := isRemoved && !p.reportedDown
+	ls.mu.Unlock()
+	if mustReport {
+		ls.onDown(name)
+	}
+	return isRemoved
 }
 
 func (ls *Links) peer(name string) *peer {
@@ -300,12 +320,15 @@ func (ls *Links) runLink(ctx context.Context, name string, w wire) error {
 // unreachableAfter is how long a relay may be in view without a link before that is logged. A relay that is gone leaves the view earlier.
 const unreachableAfter = 10 * time.Second
 
-// keepLinked dials a relay whenever there is no link to it, until ctx ends.
+// keepLinked dials a relay whenever there is no link to it, until ctx ends or the relay is gone.
 func (ls *Links) keepLinked(ctx context.Context, name, address string) {
 	warned := false // since the last link
 	for ctx.Err() == nil {
 		if err := ls.connect(ctx, name, address); err != nil && ctx.Err() == nil {
 			level, long := slog.LevelDebug, ls.silentFor(name, time.Now()) >= unreachableAfter
+			if long && ls.giveUp(name) {
+				return
+			}
 			if long && !warned {
 				level = slog.LevelWarn
 			}
