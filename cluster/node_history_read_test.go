@@ -147,10 +147,8 @@ func TestHistoryDamage(t *testing.T) {
 				commitPage(t, r, "final", "d")
 				r.stop()
 				damageAt(t, folder, c.key, c.cut)
-				for name := range readFolder(t, folder) {
-					if c.noSideFiles && name[0] != '0' {
-						must(t, os.Remove(filepath.Join(folder, name)))
-					}
+				if c.noSideFiles {
+					removeSideFiles(t, folder)
 				}
 				for range 2 { // the second start finds the same, and no new loss
 					r = startAlone(t, folder, log)

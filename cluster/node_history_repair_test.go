@@ -118,7 +118,7 @@ func TestHistoryRepairedFromBestCopy(t *testing.T) {
 
 // A disk that is older than the loss does not hide it, even if the damaged relay cannot tell what it has lost.
 func TestHistoryNotRepairedByOldDisk(t *testing.T) {
-	for _, losesIndex := range []bool{false, true} {
+	for _, x := range []struct{ losesIndex, startsTwice bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
 		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
 			folders := damagedPair(t, c, "", "")
 			alone := c.add("r1", keyedHistory(folders[0]))
@@ -127,17 +127,39 @@ func TestHistoryNotRepairedByOldDisk(t *testing.T) {
 			alone.stop()
 			c.relays = nil
 			damageAt(t, folders[0], "d", false)
-			for name := range readFolder(t, folders[0]) {
-				if losesIndex && name[0] != '0' {
-					must(t, os.Remove(filepath.Join(folders[0], name)))
-				}
+			if x.losesIndex {
+				removeSideFiles(t, folders[0])
 			}
-			runBelowExpect(c, folders[0])
+			if x.startsTwice {
+				runBelowExpect(c, folders[0])
+			}
 			startPair(t, c, [2]string{folders[1], folders[0]}, time.Minute)
 			for _, r := range c.relays {
 				wantLog(t, r, "t", "a b c GAP keys=3 partial")
 			}
 		})
+	}
+}
+
+// A running relay repairs even a loss of unknown size.
+func TestHistoryRepairedByRunningRelay(t *testing.T) {
+	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+		folders := damagedPair(t, c, "", "c")
+		removeSideFiles(t, folders[1])
+		c.add("r1", keyedHistory(folders[0])).waitMembers(t, 1)
+		c.add("r2", keyedHistory(folders[1])).waitMembers(t, 2)
+		for _, r := range c.relays {
+			wantLog(t, r, "t", "a b c keys=3")
+		}
+	})
+}
+
+func removeSideFiles(t *testing.T, folder string) {
+	t.Helper()
+	for name := range readFolder(t, folder) {
+		if name[0] != '0' {
+			must(t, os.Remove(filepath.Join(folder, name)))
+		}
 	}
 }
 

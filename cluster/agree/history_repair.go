@@ -11,9 +11,11 @@ import (
 // does not wait, since no other disk can show that it has everything. No log is kept from a relay that is ready.
 func (r *Relay) awaitsRepair(t *topic) bool {
 	isRepairable := t.damage != nil && !t.damage.Unbounded && !isInternal(t.name)
-	if !isRepairable || r.mostReached >= r.cfg.Expect {
-		return false
-	}
+	return isRepairable && r.mostReached < r.cfg.Expect && r.isColdStart()
+}
+
+// isColdStart reports whether no relay that can be reached is ready, so that all logs come from disks.
+func (r *Relay) isColdStart() bool {
 	return !slices.ContainsFunc(r.members(false), func(m Member) bool { return m.State == Ready })
 }
 
