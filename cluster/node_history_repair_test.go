@@ -147,6 +147,7 @@ func TestHistoryRepairedByRunningRelay(t *testing.T) {
 		folders := damagedPair(t, c, "", "c")
 		removeSideFiles(t, folders[1])
 		c.add("r1", keyedHistory(folders[0])).waitMembers(t, 1)
+		time.Sleep(time.Second) // until its gossip says so too
 		c.add("r2", keyedHistory(folders[1])).waitMembers(t, 2)
 		for _, r := range c.relays {
 			wantLog(t, r, "t", "a b c keys=3")
