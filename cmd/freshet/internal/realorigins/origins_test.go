@@ -142,10 +142,14 @@ func (m *matchday) settle() {
 
 func (m *matchday) play(want outcomes, history int) {
 	m.replays = want.reconnect == exact
+	if !m.replays { // that move would be a failover at any moment; see killPuller
+		await(m.t, "the feed has moved to r1, which ranks first", func() bool { return pullsTheFeed(m.t, m.other) })
+		m.awaitStream()
+	}
 	nothing := func() {}
 	m.outage("reconnect", want.reconnect, nothing, nothing)
 	m.leaveThePuller()
-	m.outage("failover", want.failover, func() { must(m.t, m.puller.Kill()) }, nothing)
+	m.outage("failover", want.failover, m.killPuller, nothing)
 	m.outage("long outage", want.longOutage, nothing, func() {
 		for range history + 1 {
 			m.score("b")
@@ -156,6 +160,15 @@ func (m *matchday) play(want outcomes, history int) {
 	})
 	m.outage("restart", want.restart, func() { m.origin.run(m.t) }, nothing)
 	m.settle()
+}
+
+// killPuller causes a failover. A feed records its cursor every 100 ms, so a successor can resume after a connection's
+// first id. With NestJS that hides a loss, as the manual says. An origin that replays must cope with it.
+func (m *matchday) killPuller() {
+	if !m.replays {
+		time.Sleep(2 * time.Second)
+	}
+	must(m.t, m.puller.Kill())
 }
 
 // outage has a goal fall while the feed is disconnected. begin may be what disconnects it.
