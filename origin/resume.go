@@ -193,7 +193,7 @@ func (p *pull) checkRefusal(ctx context.Context, err error) (retries bool, _ err
 		}
 		return true, err
 	case continuity.Probe:
-		failure := p.probe(ctx, p.urls[attempt.URL])
+		failure := p.probe(ctx, attempt)
 		retries = p.continuity.Probed(failure == nil) == continuity.Retry
 		if attempt.IsAwaited && !retries {
 			err = failure
@@ -204,9 +204,10 @@ func (p *pull) checkRefusal(ctx context.Context, err error) (retries bool, _ err
 
 var errStayedOpen = errors.New("the probe's stream has stayed open")
 
-// probe requests a URL without an id, and discards what comes. It returns nil if the stream stays open.
-func (p *pull) probe(ctx context.Context, url string) (err error) {
-	p.caller.url, p.caller.cursor = url, ""
+// probe repeats a refused attempt without the id, and discards what comes. It returns nil if the origin serves that.
+func (p *pull) probe(ctx context.Context, refused continuity.Attempt) (err error) {
+	p.caller.url, p.caller.cursor = p.urls[refused.URL], ""
+	var lastID string
 	connection, disconnect := context.WithCancelCause(ctx)
 	defer disconnect(nil)
 	p.call(ctx, func(c *caller) {
@@ -219,8 +220,10 @@ func (p *pull) probe(ctx context.Context, url string) (err error) {
 		for err == nil {
 			_, err = r.Next(connection)
 		}
+		lastID = r.Place()
 	})
-	if context.Cause(connection) == errStayedOpen {
+	isPollWithNews := errors.Is(err, io.EOF) && lastID != "" && lastID != p.continuity.Cursor()
+	if context.Cause(connection) == errStayedOpen || isPollWithNews && !refused.IsAmbiguous() {
 		err = nil
 	}
 	p.caller.failed(err)

@@ -50,6 +50,15 @@ func (h originHabits) needsWarmUp() bool {
 	return h.ids == "random" || h.ids == "per connection" || h.expired == "silence"
 }
 
+// roundsToRecover bounds the wait for a recovery. After an ambiguous refusal, an event that ends a probe's long poll
+// spoils that probe.
+func (h originHabits) roundsToRecover() int {
+	if h.longPoll && (h.expired == "404" || h.expired == "empty") {
+		return 60
+	}
+	return 20
+}
+
 func oneOf[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
 
 // A habitualOrigin serves events whose data count from 0.
@@ -62,7 +71,7 @@ type habitualOrigin struct {
 	grown    chan struct{} // closed and replaced with each event
 	deployed chan struct{} // closed to end all responses
 	proxy    string        // what answers in its place: a status, or busy; "" = nothing
-	hasID    bool          // it has sent an id
+	hasID    bool          // it has sent an id since it last refused one
 	excuses  int           // responses after which a gap is right
 	streams  int
 	floor    int // where the newest response began that continued no other; no overlap reaches before it
@@ -138,8 +147,10 @@ func (o *habitualOrigin) answer(id string, header http.Header) (status int, text
 	case "gap":
 		return http.StatusOK, "event: freshet.gap\ndata: {}\n\n", oldest
 	case "empty":
+		o.hasID = false
 		return http.StatusOK, "", -1
 	case "400", "404", "410":
+		o.hasID = false
 		status, _ = strconv.Atoi(o.expired)
 		return status, "", -1
 	}
@@ -226,7 +237,7 @@ func playHabits(t *testing.T, random *rand.Rand) {
 	synctest.Wait()
 	story := []string{fmt.Sprintf("%+v, %s", o.originHabits, form)}
 	awaitRecovery := func() {
-		for range 20 {
+		for range o.roundsToRecover() {
 			n := o.emit(1)
 			time.Sleep(12 * time.Second)
 			if slices.Contains(viewer.transcript(), n) {
@@ -287,6 +298,26 @@ func playHabits(t *testing.T, random *rand.Rand) {
 	if gaps > o.excuses {
 		t.Errorf("%d gaps for %d losses, after %q: %v", gaps, o.excuses, story, got)
 	}
+}
+
+// A busy long poll ends each response within a second. The feed still gets past an id that it refuses.
+func TestBusyLongPollRefusesID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := &habitualOrigin{
+			originHabits: originHabits{ids: "opaque", keeps: 6, expired: "410", longPoll: true},
+			random:       rand.New(rand.NewPCG(1, 73)), grown: make(chan struct{}), deployed: make(chan struct{}),
+		}
+		s := newStage(t, `feeds: [{name: f, url: "http://o/", topic: m/t}]`, &line{over: inProcess{o}}, relay.Config{})
+		viewer := s.Listen("m/t", "")
+		o.emit(5)
+		o.deploy("502")
+		lost := o.emit(9)
+		o.endDeployment()
+		o.emit(1000)
+		if got := viewer.transcript(); !slices.Contains(got, -1) || slices.Max(got) <= lost {
+			t.Errorf("the viewer has %v, want a gap and events after %d", got, lost)
+		}
+	})
 }
 
 // replacePull lets another pull continue the feed f, or a topic of its template, as after a failover.

@@ -23,7 +23,8 @@
 // A refusal is a 400, 404, 410, 412, 416 or 422, or an empty 200 that ends within [RefusalTime], without
 // retry or Retry-After. After three in a row, or one while a template's first viewers wait, a probe requests
 // the same URL without the id, and publishes nothing. The id is given up only if the probe's stream stays
-// open for RefusalTime and the id is then refused again.
+// open for RefusalTime and the id is then refused again. A busy long poll ends sooner, so after a refusal
+// other than 404 or 200, a complete response with a new id will do too.
 //
 // Each loss gets its own gap, even if no event has come since the last. Within a connection, the pull may
 // defer such a repeated gap for three seconds.

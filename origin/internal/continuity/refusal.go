@@ -41,6 +41,11 @@ func (a Attempt) IsRefusal() bool {
 	return false
 }
 
+// IsAmbiguous reports whether a refusal is also what such a proxy or long poll answers.
+func (a Attempt) IsAmbiguous() bool {
+	return a.Status == http.StatusOK || a.Status == http.StatusNotFound
+}
+
 // A Step is what follows an attempt.
 type Step int
 
@@ -71,10 +76,10 @@ func (m *Machine) Ended(a Attempt) Step {
 	return Probe
 }
 
-// Probed takes whether the probe's stream has stayed open for RefusalTime.
-func (m *Machine) Probed(stayedOpen bool) Step {
-	m.isProbed = stayedOpen
-	if stayedOpen {
+// Probed takes whether the origin has served the probe; see the package comment.
+func (m *Machine) Probed(isServed bool) Step {
+	m.isProbed = isServed
+	if isServed {
 		return Retry
 	}
 	return BackOff
