@@ -21,9 +21,7 @@ func TestHistoryRepairedByPeer(t *testing.T) {
 			t.Run(fmt.Sprintf("%s-%s/%v", x.r1, x.r2, lead), func(t *testing.T) {
 				onNetwork(t, 0, func(t *testing.T, c *testCluster) {
 					startPair(t, c, damagedPair(t, c, x.r1, x.r2), lead)
-					for _, r := range c.relays {
-						wantLog(t, r, "t", x.want)
-					}
+					wantLogEverywhere(t, c, x.want)
 				})
 			})
 		}
@@ -53,9 +51,7 @@ func TestHistoryRepairedAfterRestart(t *testing.T) {
 				runBelowExpect(c, folders[0])
 			}
 			startPair(t, c, folders, 0)
-			for _, r := range c.relays {
-				wantLog(t, r, "t", "a b c keys=3")
-			}
+			wantLogEverywhere(t, c, "a b c keys=3")
 		})
 	}
 }
@@ -77,9 +73,7 @@ func TestHistoryRepairedFromOlderEpoch(t *testing.T) {
 					folders[0], folders[1] = folders[1], folders[0]
 				}
 				startPair(t, c, folders, time.Minute) // the damaged one is first, and so the candidate
-				for _, r := range c.relays {
-					wantLog(t, r, "t", "a b c keys=3")
-				}
+				wantLogEverywhere(t, c, "a b c keys=3")
 			})
 		}
 	}
@@ -95,9 +89,7 @@ func TestHistoryRepairedByThirdRelay(t *testing.T) {
 			c.add("r1", keyedHistory(t.TempDir()), expectAll).Pin("t")
 			time.Sleep(time.Minute)
 			c.add("r3", keyedHistory(folders[1]), expectAll).waitMembers(t, 3)
-			for _, r := range c.relays {
-				wantLog(t, r, "t", "a b c keys=3")
-			}
+			wantLogEverywhere(t, c, "a b c keys=3")
 		})
 	}
 }
@@ -109,9 +101,7 @@ func TestHistoryRepairedFromBestCopy(t *testing.T) {
 			folders := damagedPair(t, c, "b", "b")
 			damageAt(t, folders[worse], "a", false)
 			startPair(t, c, folders, time.Minute)
-			for _, r := range c.relays {
-				wantLog(t, r, "t", "a GAP c keys=2 partial")
-			}
+			wantLogEverywhere(t, c, "a GAP c keys=2 partial")
 		})
 	}
 }
@@ -134,9 +124,7 @@ func TestHistoryNotRepairedByOldDisk(t *testing.T) {
 				runBelowExpect(c, folders[0])
 			}
 			startPair(t, c, [2]string{folders[1], folders[0]}, time.Minute)
-			for _, r := range c.relays {
-				wantLog(t, r, "t", "a b c GAP keys=3 partial")
-			}
+			wantLogEverywhere(t, c, "a b c GAP keys=3 partial")
 		})
 	}
 }
@@ -149,10 +137,16 @@ func TestHistoryRepairedByRunningRelay(t *testing.T) {
 		c.add("r1", keyedHistory(folders[0])).waitMembers(t, 1)
 		time.Sleep(time.Second) // until its gossip says so too
 		c.add("r2", keyedHistory(folders[1])).waitMembers(t, 2)
-		for _, r := range c.relays {
-			wantLog(t, r, "t", "a b c keys=3")
-		}
+		wantLogEverywhere(t, c, "a b c keys=3")
 	})
+}
+
+// wantLogEverywhere checks the topic t at every relay.
+func wantLogEverywhere(t *testing.T, c *testCluster, want string) {
+	t.Helper()
+	for _, r := range c.relays {
+		wantLog(t, r, "t", want)
+	}
 }
 
 func removeSideFiles(t *testing.T, folder string) {

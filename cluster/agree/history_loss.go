@@ -182,9 +182,11 @@ func (r *Relay) settleLoss(t *topic) {
 		return
 	}
 	_, recovered := l.find(d.Head)
+	lacksEvents := d.Head.Seq > 0 && !recovered
 	// An unbounded loss is real if the topic goes on from a disk, not from a running relay.
 	fromHere := t.role == owner || d.pulled || l.head() == 0 || d.restored.Seq > 0 && !l.has(d.restored)
-	lost := d.gapKey != Key{} || d.Head.Seq > 0 && !recovered || d.Unbounded && (fromHere || r.isColdStart())
+	mayLackEvents := d.Unbounded && (fromHere || r.isColdStart())
+	lost := d.gapKey != Key{} || lacksEvents || mayLackEvents
 	body := r.gapBody(t.name, d.restored)
 	if !lost || body == nil || t.hasEnded() {
 		if t.damage = nil; d.Loss != (Loss{}) {

@@ -7,19 +7,20 @@ import (
 
 // A damaged log (history_loss.go) can be repaired until it has an owner. Then its gaps are final.
 
-// awaitsRepair reports whether a damaged log waits for more relays, which may have what it lacks. An unbounded loss
-// does not wait, since no other disk can show that it has everything. No log is kept from a relay that is ready.
+// awaitsRepair reports whether a damaged log waits for more relays, which may have an intact copy.
+// An unbounded loss does not wait, because no copy can be proven complete. The wait ends once any
+// reachable relay is ready, so that it never blocks a running cluster.
 func (r *Relay) awaitsRepair(t *topic) bool {
 	isRepairable := t.damage != nil && !t.damage.Unbounded && !isInternal(t.name)
 	return isRepairable && r.mostReached < r.cfg.Expect && r.isColdStart()
 }
 
-// isColdStart reports whether no relay that can be reached is ready, so that all logs come from disks.
+// isColdStart reports whether no reachable relay is ready yet, so all logs were read from disk.
 func (r *Relay) isColdStart() bool {
 	return !slices.ContainsFunc(r.members(false), func(m Member) bool { return m.State == Ready })
 }
 
-// sameLogAt returns a relay that has answered a candidate with the same positions as its own; empty: none has.
+// sameLogAt returns a relay whose log has the same positions as this candidate's; empty: none.
 func (t *topic) sameLogAt() string {
 	l := t.target()
 	for _, name := range slices.Sorted(maps.Keys(t.cand.answers)) {

@@ -40,8 +40,8 @@ type Config struct {
 	// subscribers; 0: Forget.
 	ForgetKeys time.Duration
 
-	// Expect is how many relays, this one included, must have been reached before it goes on from a
-	// damaged history.
+	// Expect is how many relays, this one included, a damaged log waits for at a cold start.
+	// One of them may have an intact copy.
 	Expect int
 }
 

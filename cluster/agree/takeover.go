@@ -175,7 +175,8 @@ func (r *Relay) decideTakeover(t *topic) {
 }
 
 func (r *Relay) onPull(t *topic, from string, m Pull) {
-	if t.promise.epoch != m.Epoch || t.promise.to != from || t.role != follower || r.withholdsRestored(t) {
+	isPromised := t.promise.epoch == m.Epoch && t.promise.to == from
+	if !isPromised || t.role != follower || r.withholdsRestored(t) {
 		return
 	}
 	r.checkBeforeCopy(t, from, m.Lineage)

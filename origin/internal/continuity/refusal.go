@@ -41,7 +41,8 @@ func (a Attempt) IsRefusal() bool {
 	return false
 }
 
-// IsAmbiguous reports whether a refusal is also what such a proxy or long poll answers.
+// IsAmbiguous reports whether a refusal may have another cause: a proxy's 404 during a deployment,
+// or the empty 200 of a quiet long poll.
 func (a Attempt) IsAmbiguous() bool {
 	return a.Status == http.StatusOK || a.Status == http.StatusNotFound
 }

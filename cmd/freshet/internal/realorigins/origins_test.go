@@ -142,7 +142,7 @@ func (m *matchday) settle() {
 
 func (m *matchday) play(want outcomes, history int) {
 	m.replays = want.reconnect == exact
-	if !m.replays { // that move would be a failover at any moment; see killPuller
+	if !m.replays { // a later rebalance would be an unplanned failover; see killPuller
 		await(m.t, "the feed has moved to r1, which ranks first", func() bool { return pullsTheFeed(m.t, m.other) })
 		m.awaitStream()
 	}
