@@ -5,17 +5,57 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
-	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"freshet/cluster/faultnet"
 )
 
-// A stranger opens connection after connection to the gossip ports, and sends a list of 20 MB on each, as far as it is read. The relays use
-// little memory, another one joins, and a subscriber gets its events in time.
+// A stranger sends long lists on many gossip streams, block by block. The heap is measured at rest after each block: while the
+// relay reads, it includes an amount of garbage that depends on the machine's speed.
+func TestGossipStreamsHoldBoundedMemory(t *testing.T) {
+	onNetwork(t, 1, func(t *testing.T, c *testCluster) {
+		const held = maxStreams * maxStreamBytes
+		const limit = 2 * held // buffers double
+		at := c.relays[0].members.list.LocalNode().Address()
+		before := heap()
+
+		var streams []net.Conn
+		for range 4 * maxStreams {
+			stream, err := c.net.Host("stranger").Dial(t.Context(), "tcp", at)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer stream.Close()
+			streams = append(streams, stream)
+			synctest.Wait()
+		}
+
+		var most int64
+		for block := listHeader(20 << 20); len(streams) > 0; block = make([]byte, 32<<10) {
+			streams = slices.DeleteFunc(streams, func(stream net.Conn) bool {
+				_, err := stream.Write(block)
+				return err != nil
+			})
+			synctest.Wait()
+			most = max(most, heap()-before)
+			if most > limit {
+				t.Fatalf("the heap grew by %d KiB, at most %d KiB are allowed", most>>10, limit>>10)
+			}
+		}
+		t.Logf("the heap grew by %d KiB", most>>10)
+		if most < held/2 {
+			t.Error("the relay did not read the lists: this shows nothing")
+		}
+	})
+}
+
+// A stranger opens connection after connection to the gossip ports, and sends a list of 20 MB on each, as far as it is read. Another
+// relay joins, a subscriber gets its events, and the closed streams leave no memory behind.
 func TestAttackGossipStreams(t *testing.T) {
 	if testing.Short() {
 		t.Skip("depends on real time")
@@ -43,7 +83,6 @@ func TestAttackGossipStreams(t *testing.T) {
 	}
 	defer func() { stop(); strangers.Wait() }()
 
-	most := int64(0)
 	var slowest time.Duration
 	for i := range 100 {
 		began := time.Now()
@@ -52,21 +91,28 @@ func TestAttackGossipStreams(t *testing.T) {
 		}
 		subscriber.rings.wait(t, "the event", func() bool { return len(subscriber.rings.read["t"]) > i })
 		slowest = max(slowest, time.Since(began))
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		most = max(most, int64(m.HeapAlloc)-before)
 		time.Sleep(10 * time.Millisecond)
 	}
 	late := c.add("r3")
 	late.waitMembers(t, 3)
-	t.Logf("the strangers sent %d MiB; at most %d MiB of heap; the slowest event took %v", sent.Load()>>20, most>>20, slowest)
+	stop()
+	strangers.Wait()
+	grown := heap() - before
+	t.Logf("the strangers sent %d MiB; the heap grew by %d MiB; the slowest event took %v", sent.Load()>>20, grown>>20, slowest)
 	if sent.Load() == 0 {
 		t.Error("the strangers sent nothing: this shows nothing")
 	}
-	// Both relays hold their most, in buffers that double, and the collector lets the heap double again.
-	if limit := int64(2 * 2 * 2 * maxStreams * maxStreamBytes); most > limit {
-		t.Errorf("the heap grew by %d MiB, at most %d MiB are allowed", most>>20, limit>>20)
+	// Both relays may still read their last streams, into buffers that double and leave as much garbage.
+	if limit := int64(2 * 2 * 2 * maxStreams * maxStreamBytes); grown > limit {
+		t.Errorf("the heap grew by %d MiB, at most %d MiB are allowed", grown>>20, limit>>20)
 	}
+}
+
+// listHeader announces an encrypted list of so many bytes.
+func listHeader(size int) []byte {
+	const label, encrypted = 244, 10 // memberlist's message types
+	head := append([]byte{label, 4}, "test"...)
+	return binary.BigEndian.AppendUint32(append(head, encrypted), uint32(size))
 }
 
 // sendLongList opens a gossip stream, announces an encrypted list of so many bytes, and sends it until nobody reads.
@@ -78,10 +124,7 @@ func sendLongList(ctx context.Context, address string, size int) (sent int64) {
 	defer c.Close()
 	c.(*net.TCPConn).SetWriteBuffer(256 << 10) // what waits in sockets costs time and proves nothing
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	const label, encrypted = 244, 10 // memberlist's message types
-	head := append([]byte{label, 4}, "test"...)
-	head = binary.BigEndian.AppendUint32(append(head, encrypted), uint32(size))
-	if _, err := c.Write(head); err != nil {
+	if _, err := c.Write(listHeader(size)); err != nil {
 		return 0
 	}
 	for block := make([]byte, 32<<10); sent < int64(size)-1; { // the last byte never comes
