@@ -19,7 +19,7 @@ var conformCommand = &cli.Command{
 	Args:    "-- COMMAND [ARGUMENT...]",
 	Summary: "test a WebSocket client against the rules for clients",
 	Details: `Starts COMMAND, an adapter that drives your client by JSON lines on standard input and output.
-Then it plays all scenarios at once, each with a relay of its own on 127.0.0.1, behind a proxy
+Then it plays all scenarios in parallel, each with a relay of its own on 127.0.0.1, behind a proxy
 that cuts, stalls and refuses. It exits with 1 if one fails, and prints the step, the client's last
 report and the relay's last messages. The manual's page "Writing a client" has the rules.
 

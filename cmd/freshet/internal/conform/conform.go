@@ -4,7 +4,7 @@
 //	scenario ─ commands ─▶ adapter ─▶ client ─▶ rig.Proxy ─▶ rig.Relay
 //	    ▲──── reports ───────┘
 //
-// All scenarios run at once, each with a relay, a proxy and a client of its own. One adapter process
+// The scenarios run in parallel, each with a relay, a proxy and a client of its own. One adapter process
 // holds all the clients. A scenario waits for conditions, and sets no upper bound on a client's
 // latency other than Options.Patience, so a busy machine only makes it slower. Nor may a pause of
 // either process hide a fault: see stage_scheduling.go.
@@ -105,12 +105,18 @@ func Run(ctx context.Context, command *exec.Cmd, o Options) ([]Result, error) {
 
 	results := make([]Result, len(selected))
 	var playing sync.WaitGroup
+	starting := make(chan struct{}, maxStarting)
 	for i, s := range selected {
 		results[i].Scenario = s.name
 		if slices.Contains(a.without, s.needs) {
 			results[i].Skipped = s.needs
 			continue
 		}
+		starting <- struct{}{}
+		playing.Go(func() {
+			a.awaitFirstReport(ctx, s.name)
+			<-starting
+		})
 		playing.Go(func() {
 			for play := range maxPlays {
 				stage := newStage(ctx, a, &results[i], o.Patience, abort)

@@ -2,6 +2,7 @@ package conform
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
@@ -217,6 +218,22 @@ func TestBrokenAdapters(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", script, err, want)
 		}
+	}
+}
+
+func TestScenariosWaitForASlowAdapter(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs another program")
+	}
+	t.Parallel()
+	script := fmt.Sprintf(`echo '{"ready":true}'; head -n %d >/dev/null`, maxStarting+1)
+	began := time.Now()
+	_, err := Run(t.Context(), exec.Command("sh", "-c", script), Options{Quick: true})
+	if err == nil || !strings.Contains(err.Error(), "it has ended early") {
+		t.Fatalf("got %v, want the adapter's end", err)
+	}
+	if took := time.Since(began); took < firstReportWait {
+		t.Errorf("an adapter that reports nothing got more than %d commands in %v", maxStarting, took)
 	}
 }
 

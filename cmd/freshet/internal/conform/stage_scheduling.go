@@ -1,6 +1,7 @@
 package conform
 
 import (
+	"context"
 	"runtime"
 	"strconv"
 	"time"
@@ -10,6 +11,22 @@ import (
 
 // A busy machine can pause the adapter or the suite for seconds. So elapsed time does not prove that a
 // client has had the chance to do wrong, and a message that has passed the proxy may still be unread.
+
+// An adapter creates its clients one by one. If all scenarios began at once, the last would spend
+// its patience in that queue.
+const (
+	maxStarting     = 8               // scenarios whose client has not reported yet
+	firstReportWait = 4 * time.Second // some scenarios give a client nothing to report
+)
+
+// awaitFirstReport waits until a client has reported, for firstReportWait at most.
+func (a *adapter) awaitFirstReport(ctx context.Context, client string) {
+	ctx, cancel := context.WithTimeout(ctx, firstReportWait)
+	defer cancel()
+	for len(a.reportsOf(client)) == 0 && ctx.Err() == nil {
+		time.Sleep(pollInterval)
+	}
+}
 
 // maxPlays is how often a scenario is played if replayUnless keeps asking for that.
 const maxPlays = 6
