@@ -55,7 +55,7 @@ func TestGossipStreamsHoldBoundedMemory(t *testing.T) {
 }
 
 // A stranger opens connection after connection to the gossip ports, and sends a list of 20 MB on each, as far as it is read. Another
-// relay joins, a subscriber gets its events, and the closed streams leave no memory behind.
+// relay joins, a subscriber gets its events, and the closed streams give their memory back.
 func TestAttackGossipStreams(t *testing.T) {
 	if testing.Short() {
 		t.Skip("depends on real time")
@@ -97,13 +97,16 @@ func TestAttackGossipStreams(t *testing.T) {
 	late.waitMembers(t, 3)
 	stop()
 	strangers.Wait()
+	const limit = maxStreams * maxStreamBytes
 	grown := heap() - before
+	for deadline := time.Now().Add(time.Minute); grown > limit && time.Now().Before(deadline); grown = heap() - before {
+		time.Sleep(100 * time.Millisecond) // the relays still read their last streams
+	}
 	t.Logf("the strangers sent %d MiB; the heap grew by %d MiB; the slowest event took %v", sent.Load()>>20, grown>>20, slowest)
 	if sent.Load() == 0 {
 		t.Error("the strangers sent nothing: this shows nothing")
 	}
-	// Both relays may still read their last streams, into buffers that double and leave as much garbage.
-	if limit := int64(2 * 2 * 2 * maxStreams * maxStreamBytes); grown > limit {
+	if grown > limit {
 		t.Errorf("the heap grew by %d MiB, at most %d MiB are allowed", grown>>20, limit>>20)
 	}
 }
