@@ -61,7 +61,7 @@ func (w *historyWriter) restore() error {
 		if report.Incomplete {
 			cause = "failed writes or a restored backup"
 		}
-		n.Log.Warn("topics may lack events: subscribers get a gap unless another relay has them",
+		n.Log.Warn("topics may lack events: subscribers get a gap unless another relay is known to have them all",
 			"cause", cause, "count", len(affected), "topics", abbreviate(affected, maxLoggedNames))
 	}
 	if err != nil {

@@ -136,9 +136,25 @@ func TestHistoryRepairedByRunningRelay(t *testing.T) {
 		removeSideFiles(t, folders[1])
 		c.add("r1", keyedHistory(folders[0])).waitMembers(t, 1)
 		time.Sleep(time.Second) // until its gossip says so too
-		c.add("r2", keyedHistory(folders[1])).waitMembers(t, 2)
+		c.add("r2", keyedHistory(folders[1]), func(n *Node) { n.Expect = 2 }).waitMembers(t, 2)
 		wantLogEverywhere(t, c, "a b c keys=3")
 	})
+}
+
+// A loss of unknown size waits for the other disk's events too. That disk cannot prove that they are all.
+func TestHistoryUnknownLossWaitsForPeer(t *testing.T) {
+	for _, expect := range []int{2, 3} {
+		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+			folders := damagedPair(t, c, "a", "")
+			damageAt(t, folders[0], "c", false)
+			removeSideFiles(t, folders[0])
+			c.add("r1", keyedHistory(folders[0]), func(n *Node) { n.Expect = expect })
+			time.Sleep(time.Minute)
+			intact := c.add("r2", keyedHistory(folders[1]), func(n *Node) { n.Expect = 2 })
+			time.Sleep(time.Minute)
+			wantLog(t, intact, "t", "a b c GAP keys=3 partial")
+		})
+	}
 }
 
 // wantLogEverywhere checks the topic t at every relay.

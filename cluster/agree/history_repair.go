@@ -8,10 +8,9 @@ import (
 // A damaged log (history_loss.go) can be repaired until it has an owner. Then its gaps are final.
 
 // awaitsRepair reports whether a damaged log waits for more relays, which may have an intact copy.
-// An unbounded loss does not wait, because no copy can be proven complete. The wait ends once any
-// reachable relay is ready, so that it never blocks a running cluster.
+// The wait ends once any reachable relay is ready, so that it never blocks a running cluster.
 func (r *Relay) awaitsRepair(t *topic) bool {
-	isRepairable := t.damage != nil && !t.damage.Unbounded && !isInternal(t.name)
+	isRepairable := t.damage != nil && !isInternal(t.name)
 	return isRepairable && r.mostReached < r.cfg.Expect && r.isColdStart()
 }
 
