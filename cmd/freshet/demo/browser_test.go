@@ -137,7 +137,20 @@ func (b *browser) open(base string) {
 	b.t.Helper()
 	const lift = `Object.assign(freshetDemo.limits, { unplugged: 3600e3, replay: 3600e3 })`
 	b.do(chromedp.Navigate(base+"/"), chromedp.Evaluate[chromedp.Void](lift))
+	if *shots == "" {
+		b.do(chromedp.Evaluate[chromedp.Void](drawCheaply))
+	}
 }
+
+// drawCheaply turns the page's effects off, and lets it draw four times a second. Without a GPU, a
+// busy machine would spend the page's time on frames, and fall ever further behind the events.
+const drawCheaply = `{
+	const plain = new CSSStyleSheet();
+	plain.replaceSync("*, ::before, ::after { " +
+		["animation", "transition", "filter", "backdrop-filter"].map((effect) => effect + ": none !important;").join(" ") + " }");
+	document.adoptedStyleSheets = [plain];
+	window.requestAnimationFrame = (paint) => setTimeout(paint, 250);
+}`
 
 // wait waits until the state is as wanted, and returns it.
 func (b *browser) wait(what string, wanted func(pageState) bool) pageState {
