@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -69,6 +70,8 @@ type adapter struct {
 
 	writing sync.Mutex
 	input   io.WriteCloser
+
+	hasReported atomic.Bool // for any client
 
 	// Guarded by mu.
 	mu      sync.Mutex
@@ -175,6 +178,7 @@ func (a *adapter) readReport(line []byte) error {
 		return errors.New("client must be that of a follow command")
 	}
 	a.reports[r.Client] = append(earlier, r)
+	a.hasReported.Store(true)
 	return nil
 }
 

@@ -113,11 +113,13 @@ func Run(ctx context.Context, command *exec.Cmd, o Options) ([]Result, error) {
 			continue
 		}
 		starting <- struct{}{}
+		whilePlaying, finish := context.WithCancel(ctx)
 		playing.Go(func() {
-			a.awaitFirstReport(ctx, s.name)
+			a.awaitFirstReport(whilePlaying, s.name)
 			<-starting
 		})
 		playing.Go(func() {
+			defer finish()
 			for play := range maxPlays {
 				stage := newStage(ctx, a, &results[i], o.Patience, abort)
 				stage.mayReplay = play < maxPlays-1

@@ -16,14 +16,16 @@ import (
 // its patience in that queue.
 const (
 	maxStarting     = 8               // scenarios whose client has not reported yet
-	firstReportWait = 4 * time.Second // some scenarios give a client nothing to report
+	firstReportWait = 4 * time.Second // for an adapter that reports nothing at all
 )
 
-// awaitFirstReport waits until a client has reported, for firstReportWait at most.
+// awaitFirstReport waits until a client has reported, or ctx has ended.
 func (a *adapter) awaitFirstReport(ctx context.Context, client string) {
-	ctx, cancel := context.WithTimeout(ctx, firstReportWait)
-	defer cancel()
+	began := time.Now()
 	for len(a.reportsOf(client)) == 0 && ctx.Err() == nil {
+		if !a.hasReported.Load() && time.Since(began) > firstReportWait {
+			return
+		}
 		time.Sleep(pollInterval)
 	}
 }
