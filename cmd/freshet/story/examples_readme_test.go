@@ -108,6 +108,16 @@ func runExample(t *testing.T, dir, heading string) (relay, site string) {
 	return relay, site
 }
 
+// askAtOnce runs the chat's script again, and asks in the moment in which its form appears.
+const askAtOnce = `
+	document.body.innerHTML = '<div id="root"></div>';
+	new MutationObserver((_, observer) => {
+		observer.disconnect();
+		document.forms[0].text.value = "Count to 2";
+		document.forms[0].requestSubmit();
+	}).observe(document.getElementById("root"), { childList: true });
+	import("/page.js?again")`
+
 // Each site starts as the README says, and shows what its commands publish.
 func testReadme(t *testing.T, dir string) {
 	for _, heading := range []string{"Scores", "Tiers", "Matchday", "Chat"} {
@@ -122,7 +132,7 @@ func testReadme(t *testing.T, dir string) {
 				tab.shows("h1", "Delayed prices")
 			case "Chat":
 				tab.shows("form button", "Send")
-				tab.run(`document.forms[0].text.value = "Count to 2"; document.forms[0].requestSubmit()`)
+				tab.run(askAtOnce)
 				tab.shows("[data-status=ready] .assistant", "1 2 ")
 			default:
 				tab.shows("li", "Leeds 1:0 Hull")

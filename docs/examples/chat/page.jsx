@@ -1,6 +1,7 @@
 import { useChat } from "@ai-sdk/react";
 import { DefaultChatTransport } from "ai";
 import { StrictMode } from "react";
+import { flushSync } from "react-dom";
 import { createRoot } from "react-dom/client";
 import { resumingFetch } from "./resuming-fetch.js";
 
@@ -33,4 +34,6 @@ function Chat({ id, saved }) {
 
 const id = encodeURIComponent(new URLSearchParams(location.search).get("chat") ?? "first");
 const saved = await (await fetch(`/api/chat/${id}`)).json();
-createRoot(/** @type {HTMLElement} */ (document.getElementById("root"))).render(<StrictMode><Chat id={id} saved={saved} /></StrictMode>);
+const root = createRoot(/** @type {HTMLElement} */ (document.getElementById("root")));
+// StrictMode stops the chat once after mounting. Without flushSync, that could discard the first question.
+flushSync(() => root.render(<StrictMode><Chat id={id} saved={saved} /></StrictMode>));
