@@ -131,17 +131,19 @@ func TestHistoryNotRepairedByOldDisk(t *testing.T) {
 
 // A running relay repairs even a loss of unknown size.
 func TestHistoryRepairedByRunningRelay(t *testing.T) {
-	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
-		folders := damagedPair(t, c, "", "c")
-		removeSideFiles(t, folders[1])
-		c.add("r1", keyedHistory(folders[0])).waitMembers(t, 1)
-		time.Sleep(time.Second) // until its gossip says so too
-		c.add("r2", keyedHistory(folders[1]), func(n *Node) { n.Expect = 2 }).waitMembers(t, 2)
-		wantLogEverywhere(t, c, "a b c keys=3")
-	})
+	for _, expect := range []int{0, 2} {
+		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+			folders := damagedPair(t, c, "", "c")
+			removeSideFiles(t, folders[1])
+			c.add("r1", keyedHistory(folders[0])).waitMembers(t, 1)
+			time.Sleep(time.Second) // until its gossip says so too
+			c.add("r2", keyedHistory(folders[1]), func(n *Node) { n.Expect = expect }).waitMembers(t, 2)
+			wantLogEverywhere(t, c, "a b c keys=3")
+		})
+	}
 }
 
-// A loss of unknown size waits for the other disk's events too. That disk cannot prove that they are all.
+// After a loss of unknown size, a relay waits for its peer's copy. That copy may be incomplete too, so a gap follows.
 func TestHistoryUnknownLossWaitsForPeer(t *testing.T) {
 	for _, expect := range []int{2, 3} {
 		onNetwork(t, 0, func(t *testing.T, c *testCluster) {

@@ -108,7 +108,7 @@ func runExample(t *testing.T, dir, heading string) (relay, site string) {
 	return relay, site
 }
 
-// askAtOnce runs the chat's script again, and asks in the moment in which its form appears.
+// askAtOnce runs the chat's script again, and submits a question as soon as the form appears.
 const askAtOnce = `
 	document.body.innerHTML = '<div id="root"></div>';
 	new MutationObserver((_, observer) => {

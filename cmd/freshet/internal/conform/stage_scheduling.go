@@ -12,14 +12,15 @@ import (
 // A busy machine can pause the adapter or the suite for seconds. So elapsed time does not prove that a
 // client has had the chance to do wrong, and a message that has passed the proxy may still be unread.
 
-// An adapter creates its clients one by one. If all scenarios began at once, the last would spend
-// its patience in that queue.
+// An adapter creates its clients one by one. If all scenarios began at once, the last would time out
+// in that queue.
 const (
 	maxStarting     = 8               // scenarios whose client has not reported yet
 	firstReportWait = 4 * time.Second // for an adapter that reports nothing at all
 )
 
-// awaitFirstReport waits until a client has reported, or ctx has ended.
+// awaitFirstReport waits until a client has reported, or ctx has ended. It gives up after
+// firstReportWait if no other client has reported either.
 func (a *adapter) awaitFirstReport(ctx context.Context, client string) {
 	began := time.Now()
 	for len(a.reportsOf(client)) == 0 && ctx.Err() == nil {
