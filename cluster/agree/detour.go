@@ -23,6 +23,8 @@ type detour struct {
 	asking uint64 // number of a detour that is being made; zero: none is
 	tries  int
 	retry  instant // when to try again
+
+	replaced string // via, as it was before the current link; empty: the link has replaced no detour
 }
 
 type (
@@ -36,7 +38,8 @@ type (
 	}
 	// Hello asks for a detour, and is also the answer.
 	Hello struct{}
-	// Broken says that a detour has ended. What was sent to Peer may be lost.
+	// Broken says that a detour has ended. What was sent to Peer may be lost. It comes from the relay in between,
+	// or in a Pass from Peer, which releases before 0.6.0 ignore.
 	Broken struct {
 		Peer  string
 		Route uint64
@@ -149,9 +152,23 @@ func (r *Relay) onPass(by string, m Pass) {
 }
 
 func (r *Relay) onBroken(by string, m Broken) {
-	if p := r.peers[m.Peer]; p != nil && p.via == by && p.route == m.Route {
+	p := r.peers[m.Peer]
+	if p == nil || p.via == "" || p.route != m.Route {
+		return
+	}
+	if by == p.via || by == m.Peer {
 		r.detourBroken(p)
 	}
+}
+
+// cancelReplacedDetour follows the end of a link. If the response to its handshake was lost, the peer never
+// had that link, and still relies on the detour that this relay has given up for it.
+func (r *Relay) cancelReplacedDetour(p *peer) {
+	if carrier := r.peers[p.replaced]; carrier != nil && carrier.link == linkUp {
+		body := AppendMessageFor(nil, Broken{r.cfg.Name, p.route}, p.protocol())
+		r.send(carrier.Name, Pass{r.cfg.Name, p.Name, p.route, probeTime, body})
+	}
+	p.replaced = ""
 }
 
 func (r *Relay) detourBroken(p *peer) {

@@ -3,6 +3,8 @@ package agree
 import (
 	"testing"
 	"time"
+
+	"freshet/ringbuf"
 )
 
 // Both sides of a detour choose the newest, in whatever order the requests come.
@@ -50,5 +52,42 @@ func TestDetourWithSlowAnswers(t *testing.T) {
 	}
 	if !r.reachable("z") {
 		t.Error("the answer to the first request was not taken")
+	}
+}
+
+// newDetourScenario returns an owner, the standby b, and a follower that reaches the owner only through b.
+func newDetourScenario(t *testing.T, owner, follower string) *scenario {
+	s := newScenario(t, owner+"b"+follower, ringbuf.Rule{})
+	s.publish(follower, "before")
+	s.side[owner], s.side[follower] = owner+"b", follower+"b"
+	s.relays[owner].LinkDown(s.now, follower)
+	s.relays[follower].LinkDown(s.now, owner)
+	s.pass(time.Minute)
+	s.want("the follower's parent", s.relays[follower].topics[s.topic].up.parent, owner)
+	return s
+}
+
+// Neither end of a detour may begin again without the other: the follower would get nothing, and not know.
+func TestDetourSurvivesNewsAtOneEnd(t *testing.T) {
+	for name, news := range map[string]func(*scenario){
+		"the lost link is reported again": func(s *scenario) {
+			s.relays["c"].LinkDown(s.now, "a")
+		},
+		"the response to a handshake is lost": func(s *scenario) {
+			s.relays["c"].LinkUp(s.now, "a")
+			s.pass(time.Second)
+			s.relays["c"].LinkDown(s.now, "a")
+		},
+	} {
+		for owner, follower := range map[string]string{"a": "c", "c": "a"} {
+			t.Run(name+"/owner "+owner, func(t *testing.T) {
+				s := newDetourScenario(t, owner, follower)
+				news(s)
+				s.pass(time.Second)
+				s.publish(owner, "after")
+				l := s.log(follower)
+				s.want("the follower's log", scriptOf(l.after(0, l.visible)), "before after")
+			})
+		}
 	}
 }

@@ -83,16 +83,24 @@ func (r *Relay) LinkUp(now time.Time, name string) {
 	if p == nil { // gossip has not reported it yet
 		p = r.addPeer(Member{Name: name, State: Starting})
 	}
+	if p.via != "" {
+		p.replaced = p.via
+	}
 	p.link, p.via, p.asking, p.since = linkUp, "", 0, r.now
 	r.endDetours(name)
 	r.resetLink(name)
 }
 
-// LinkDown says that a relay does not answer.
+// LinkDown says that a relay does not answer on its link. A detour to it goes on: to begin again at this
+// end alone would drop followers that do not know it.
 func (r *Relay) LinkDown(now time.Time, name string) {
 	r.set(now)
-	if p := r.peers[name]; p != nil && p.via == "" {
-		if p.link = linkDown; !p.inGossip {
+	if p := r.peers[name]; p != nil {
+		if p.link = linkDown; p.via != "" {
+			return
+		}
+		r.cancelReplacedDetour(p)
+		if !p.inGossip {
 			r.forgetPeer(p)
 		}
 	}
