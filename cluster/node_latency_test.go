@@ -68,13 +68,13 @@ func TestTimeoutsAllowForLatency(t *testing.T) {
 	}
 }
 
-func testWithLatency(t *testing.T, c *testCluster, delay time.Duration) {
-	var log logRecorder
+// addRegions starts three regions that are delay apart, each with a hub and an edge.
+func addRegions(t *testing.T, c *testCluster, delay, jitter time.Duration, log *logRecorder) (hubs, edges []*relay) {
 	names := []string{"h0", "h1", "h2", "e0", "e1", "e2"}
 	for _, name := range names {
 		c.net.Host(name)
 	}
-	c.net.Delay(nil, nil, delay, delay/4)
+	c.net.Delay(nil, nil, delay, jitter)
 	for i := range 3 {
 		region := []string{names[i], names[i+3]}
 		c.net.Delay(region, region, time.Millisecond, 0)
@@ -88,8 +88,13 @@ func testWithLatency(t *testing.T, c *testCluster, delay time.Duration) {
 	for _, r := range c.relays {
 		r.wantReady(t, 10*time.Second)
 	}
-	hubs, edges := c.relays[:3], c.relays[3:]
 	time.Sleep(5 * time.Second)
+	return c.relays[:3], c.relays[3:]
+}
+
+func testWithLatency(t *testing.T, c *testCluster, delay time.Duration) {
+	var log logRecorder
+	hubs, edges := addRegions(t, c, delay, delay/4, &log)
 
 	warnings := len(log.lines("level=WARN")) // an edge may have started before any hub
 	for i, r := range edges {
@@ -134,6 +139,31 @@ func testWithLatency(t *testing.T, c *testCluster, delay time.Duration) {
 	far.commitOnce(t, "t", "after a drain")
 	for _, r := range edges {
 		r.wantOnce(t, "t", 4)
+	}
+}
+
+// Two regions reach each other only through the third, which doubles their distance. The three cuts put
+// the publisher, the standby or a follower behind that detour.
+func TestDetourThroughAThirdRegion(t *testing.T) {
+	t.Parallel()
+	for _, cut := range [][2]string{{"0", "1"}, {"1", "2"}, {"2", "0"}} {
+		t.Run(cut[0]+"-"+cut[1], func(t *testing.T) {
+			onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+				hubs, edges := addRegions(t, c, 200*time.Millisecond, 0, new(logRecorder))
+				hubs[0].commitOnce(t, "t", "healthy")
+				c.net.Partition([]string{"h" + cut[0], "e" + cut[0]}, []string{"h" + cut[1], "e" + cut[1]})
+				time.Sleep(15 * time.Second)
+
+				for i, r := range c.relays {
+					r.commitOnce(t, "t", "from "+r.Name)
+					r.commitOnce(t, nthTopic(i), "first event of a topic")
+				}
+				for _, r := range edges {
+					r.Open("t")
+					r.wantOnce(t, "t", 1+len(c.relays))
+				}
+			})
+		})
 	}
 }
 

@@ -2,10 +2,16 @@ package agree
 
 import "time"
 
-// Each topic has its own timeouts, and all topics share the links. When thousands need an owner at once,
-// as after a restart of the whole cluster, an answer can wait in a link for longer than Config.Silence.
-// If every topic then asked again, the queues would grow faster than they drain, and no answer would
-// ever come in time. So the timeouts of requests grow with the links' round trips.
+// A request that is repeated voids the answer to the one before. So a timeout below the time that an
+// answer takes stops all progress, and timeouts grow with the links' round trips. Those are long for
+// two reasons:
+//
+//   - Distance. An owner answers a publish after asking its standby, and either may be behind a detour.
+//   - Backlog. Each topic has its own timeouts, and all topics share the links. When thousands need an
+//     owner at once, as after a restart of the whole cluster, repetitions would fill the queues faster
+//     than they drain.
+//
+// None of this delays a failover: the link notices that a relay is dead.
 
 const (
 	maxDistance = 600 * time.Millisecond // a longer round trip shows a backlog, not distance
@@ -13,35 +19,49 @@ const (
 )
 
 // SetRoundTrip sets a function that returns the last measured round-trip time to a relay, including the
-// time in the link's queues. A candidate waits longer for a distant relay's answer: the standby, whose log
-// matters most, is usually far away. While all links are backed up, requests are repeated later.
+// time in the link's queues. A relay that is distant or backed up gets longer to answer.
 func (r *Relay) SetRoundTrip(f func(peer string) time.Duration) { r.roundTrip = f }
 
-// distance returns the round-trip time to a relay, without a backlog.
-func (r *Relay) distance(name string) time.Duration {
+// roundTripTo returns the round-trip time to a relay. A measurement counts up to limit.
+func (r *Relay) roundTripTo(name string, limit time.Duration) time.Duration {
 	if r.roundTrip == nil {
 		return 0
 	}
-	return min(r.roundTrip(name), maxDistance)
+	if p := r.peers[name]; p != nil && p.via != "" {
+		return min(r.roundTrip(p.via), limit) + maxDistance // a detour's second link is not measured here
+	}
+	return min(r.roundTrip(name), limit)
 }
 
-// isOverdue reports whether the answer to a request should have come by now.
-func (r *Relay) isOverdue(sent instant) bool {
+// distance returns the round-trip time to a relay, without a backlog.
+func (r *Relay) distance(name string) time.Duration { return r.roundTripTo(name, maxDistance) }
+
+// isOverdue reports whether it is time to repeat a request that only this peer can answer.
+func (r *Relay) isOverdue(peer string, sent instant) bool {
 	waited := r.now.Sub(sent)
-	return waited >= r.cfg.Silence && waited >= r.answerTimeout()
+	return waited >= r.cfg.Silence && waited >= r.cfg.Silence+2*r.roundTripTo(peer, maxBacklog)
 }
 
-// awaitAnswer has a topic reconciled when its request may be overdue.
+// isWorthReplacing reports whether it is time to ask another relay instead of a peer that has not answered.
+func (r *Relay) isWorthReplacing(peer string, sent instant) bool {
+	waited := r.now.Sub(sent)
+	return waited >= r.cfg.Silence && waited >= r.answerTimeout()+r.distance(peer)
+}
+
+// awaitAnswer has a topic reconciled when its request may have timed out. Round trips change, so after
+// Config.Silence it looks again at growing intervals.
 func (r *Relay) awaitAnswer(t *topic, sent instant) {
-	if due := sent.Add(r.cfg.Silence); due.After(r.now) {
+	due := sent.Add(r.cfg.Silence)
+	if due.After(r.now) {
 		r.at(t, due)
 		return
 	}
-	r.in(t, r.cfg.Silence) // the links may have drained by then
+	interval := max(r.now.Sub(due), r.cfg.Pause)
+	r.in(t, min(interval, r.cfg.Silence))
 }
 
-// answerTimeout returns how long a request may stay unanswered. One prompt link keeps that at
-// Config.Silence, since asking that relay instead may help. An edge is no such alternative.
+// answerTimeout returns how long to wait, apart from distance, before asking another relay. One prompt
+// link keeps that at Config.Silence, since that relay may do better. An edge is no such alternative.
 func (r *Relay) answerTimeout() time.Duration {
 	if r.roundTrip == nil {
 		return r.cfg.Silence

@@ -91,7 +91,13 @@ func (s *slowRelays) standbys() (topics int) {
 // TestBackedUpLinksDrain: so many topics need an owner and a standby at once that their requests take
 // seconds to get through. With fixed timeouts, the repetitions keep the links full for ever.
 func TestBackedUpLinksDrain(t *testing.T) {
-	const topics, messagesPerStep = 150, 3
+	for topics := 100; topics <= 200; topics += 10 { // the number decides which relay falls behind
+		t.Run(fmt.Sprint(topics), func(t *testing.T) { testBackedUpLinksDrain(t, topics) })
+	}
+}
+
+func testBackedUpLinksDrain(t *testing.T, topics int) {
+	const messagesPerStep = 3
 	s := newSlowRelays()
 	for i := range topics {
 		entry := Entry{Key: KeyOf(fmt.Sprint(i)), Body: []byte("x")}
@@ -114,5 +120,28 @@ func TestOnePromptLinkKeepsTheTimeout(t *testing.T) {
 	s.roundTrips[[2]string{"a", "c"}] = 5 * time.Second
 	if got := a.answerTimeout(); got <= 5*time.Second || got >= 10*time.Second {
 		t.Errorf("with round trips of 5 and 10 s, the timeout is %v", got)
+	}
+}
+
+func TestOnlyAReplaceableRelayIsGivenUpForItsBacklog(t *testing.T) {
+	s := newSlowRelays()
+	a := s.relays["a"]
+	s.roundTrips[[2]string{"a", "b"}] = 10 * time.Second
+	for _, c := range []struct {
+		peer            string
+		waited          time.Duration
+		replace, repeat bool
+	}{
+		{"c", 999 * time.Millisecond, false, false},
+		{"c", time.Second, true, true},
+		{"b", 1599 * time.Millisecond, false, false},
+		{"b", 1600 * time.Millisecond, true, false},
+		{"b", 21 * time.Second, true, true},
+	} {
+		sent := a.now.Add(-c.waited)
+		replace, repeat := a.isWorthReplacing(c.peer, sent), a.isOverdue(c.peer, sent)
+		if replace != c.replace || repeat != c.repeat {
+			t.Errorf("replace %v, repeat %v; want %+v", replace, repeat, c)
+		}
 	}
 }

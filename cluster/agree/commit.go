@@ -105,8 +105,8 @@ func (r *Relay) ensureStandby(t *topic) {
 	}
 	if o.standby != "" {
 		here := slices.Contains(eligible, o.standby)
-		silent := !o.synced && r.isOverdue(o.enlistedAt) ||
-			len(o.flight) > 0 && r.isOverdue(o.flight[0].at)
+		silent := !o.synced && r.isWorthReplacing(o.standby, o.enlistedAt) ||
+			len(o.flight) > 0 && r.isWorthReplacing(o.standby, o.flight[0].at)
 		switch {
 		case here && r.reachable(o.standby) && !silent:
 			if !o.synced {

@@ -29,7 +29,7 @@
 //  3. The owner sends the event to the standby, which acknowledges it. Now the event is committed (commit.go).
 //  4. The owner shows it to its subscribers, sends it to the followers, and answers the relay, which answers the publisher.
 //
-// A standby that is silent for a second is replaced. The events wait until the new one has acknowledged them. Only an owner that has no
+// A standby whose answer is a second late is replaced. The events wait until the new one has acknowledged them. Only an owner that has no
 // other relay in view commits alone.
 //
 // In each region one relay follows the owner, and the others there follow that one. So an event crosses into a region once (follow.go,

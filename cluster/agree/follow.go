@@ -33,9 +33,8 @@ func (r *Relay) follow(t *topic) {
 		*u = upstream{}
 	}
 	if u.parent != "" {
-		late := !u.begun && r.isOverdue(u.asked)
 		switch {
-		case late:
+		case !u.begun && r.isParentLate(u):
 			if !u.direct { // this relay asks the owner next
 				r.send(u.parent, Unfollow{Topic(t.name)})
 			}
@@ -71,6 +70,14 @@ func (r *Relay) follow(t *topic) {
 	u.serial, u.fetch = r.ticket, nil
 	r.send(to, Follow{Topic(t.name), spans, head, direct, u.serial})
 	r.at(t, u.asked.Add(r.cfg.Silence))
+}
+
+// isParentLate reports whether a Follow has timed out. Only a region's parent has a substitute: the owner.
+func (r *Relay) isParentLate(u *upstream) bool {
+	if u.direct {
+		return r.isOverdue(u.parent, u.asked)
+	}
+	return r.isWorthReplacing(u.parent, u.asked)
 }
 
 // rejoin leaves a parent that works for the one that this relay should have: the region's parent, or the owner if this relay is that.

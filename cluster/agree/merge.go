@@ -37,8 +37,8 @@ func (r *Relay) offerUnmerged(t *topic) {
 	if !r.reachable(to) || to == r.cfg.Name {
 		return
 	}
-	if o.to == to && r.now.Sub(o.sent) < r.cfg.Silence {
-		r.at(t, o.sent.Add(r.cfg.Silence))
+	if o.to == to && !r.isOverdue(to, o.sent) {
+		r.awaitAnswer(t, o.sent)
 		return
 	}
 	if o.retry.After(r.now) {

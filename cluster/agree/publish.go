@@ -228,7 +228,7 @@ func (r *Relay) forward(t *topic) {
 	switch {
 	case len(b.flight) == 0:
 	case b.to == r.cfg.Name && t.own != nil: // they wait for the standby
-	case b.to != r.cfg.Name && !r.isOverdue(b.sent): // resetPeer notices when the link ends
+	case b.to != r.cfg.Name && !r.isOverdue(b.to, b.sent): // resetPeer notices when the link ends
 		r.awaitAnswer(t, b.sent)
 	default:
 		b.resendAll()

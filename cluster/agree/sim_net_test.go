@@ -325,6 +325,12 @@ func (w *world) setCut(a, b *node, cut bool) {
 	}
 }
 
+// roundTrip is what the link to a peer measures: jitter adds half of each delay on average.
+func (n *node) roundTrip(peer string) time.Duration {
+	o := n.w.byName(peer)
+	return (n.links[o.id].delay + o.links[n.id].delay) * 3 / 2
+}
+
 // gossip moves each belief towards the facts, with the delays of a failure detector.
 func (w *world) gossip() {
 	n := len(w.nodes)
@@ -417,6 +423,9 @@ func (w *world) boot(n *node) {
 	})
 	if w.seed%5 == 3 {
 		n.r.statePart = 200 // followers fetch most states in parts
+	}
+	if w.seed%2 == 1 {
+		n.r.SetRoundTrip(n.roundTrip)
 	}
 	if n.disk == nil {
 		n.disk = disk{}

@@ -170,7 +170,7 @@ func (r *Relay) decideTakeover(t *topic) {
 	}
 	spans, head := t.copyFrom()
 	r.send(c.fetchFrom, Pull{Topic(t.name), c.epoch, spans, head})
-	c.until = r.now.Add(r.answerTimeout())
+	c.until = r.now.Add(r.answerTimeout() + r.distance(c.fetchFrom))
 	r.at(t, c.until)
 }
 
