@@ -446,18 +446,25 @@ func TestEarlyData(t *testing.T) {
 // Many whose handshakes end at once, before anybody accepts the first of them, are all served: quic-go by itself has
 // room for 32 and refuses the others.
 func TestBurst(t *testing.T) {
-	const clients = 100 // from 128 on they have to prove their address, which spreads them
+	synctest.Test(t, func(t *testing.T) { testBurst(t, 100, 512) })
+	synctest.Test(t, func(t *testing.T) { testBurst(t, 600, 4096) }) // the default on nine cores
+}
+
+// testBurst takes less than a quarter of the handshakes. More clients would have to prove their address,
+// which spreads them.
+func testBurst(t *testing.T, clients int32, handshakes int) {
+	nw := newNetwork()
 	var arrived atomic.Int32
 	gate := make(chan struct{})
-	p := serve(t, nil, func(s *Server) {
-		s.AddressShare = 1
+	p := serve(t, nw.endpoint(t, 1), func(s *Server) {
+		s.AddressShare, s.Handshakes = 1, handshakes
 		s.TLS.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 			arrived.Add(1)
 			<-gate
 			return nil, nil
 		}
 	})
-	socket := &quic.Transport{Conn: listen(t, "127.0.0.1:0")}
+	socket := &quic.Transport{Conn: nw.endpoint(t, 2)}
 	defer socket.Conn.Close()
 	defer socket.Close()
 	var dialed, served sync.WaitGroup
