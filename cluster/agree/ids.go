@@ -91,3 +91,28 @@ func (l *Log) replayedAfterCrash(seq uint64, within time.Duration) (fork uint64,
 	}
 	return 0, false
 }
+
+// replayedAfterMerge is replayedAfterCrash for an event that a lost branch had pulled and evicted. The
+// merge has appended only a gap for it, so a feed that lags brings it again as a new event.
+func (l *Log) replayedAfterMerge(seq uint64, within time.Duration) bool {
+	for _, a := range l.rare.aliases(l.base, seq) {
+		if odd := l.rare.oddEntry(a.Seq); odd.kind != Gap || !odd.merged {
+			continue
+		}
+		gap, _ := l.entry(a.Seq)
+		e, _ := l.entry(seq)
+		isPulledSoonAfter := e.Feed.Named && !e.Merged && e.Commit-gap.Commit < within.Milliseconds()
+		if gap.Feed.Name == "" && isPulledSoonAfter && l.hasPublishedBetween(l.ancestry().fork(a.Former), seq) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasPublishedBetween reports whether an event after one sequence, up to another, may be a publisher's.
+func (l *Log) hasPublishedBetween(after, upTo uint64) bool {
+	return !l.onlyFeedsEvictedSince(after) || slices.ContainsFunc(l.after(after, upTo), func(e Entry) bool {
+		isRestated := e.Merged && len(e.Former) == 0
+		return e.Kind == Event && e.Feed.Name == "" && !isRestated
+	})
+}

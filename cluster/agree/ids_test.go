@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"freshet/ringbuf"
 )
@@ -141,4 +142,33 @@ func TestRestartAtAChangeOfOwnerGetsNoGap(t *testing.T) {
 	s.relays["a"] = r
 	s.split("abc")
 	s.want("after the restart", s.resume("a", "y"), "3#z")
+}
+
+// A client has read f2 on a side that evicts it before the merge. The other side pulls f2 only afterwards.
+func TestResumeAtAnEventThatALostBranchEvicted(t *testing.T) {
+	for name, c := range map[string]struct {
+		published string
+		wantGap   bool
+	}{
+		"it lacks a published event": {"p", true},
+		"it lacks nothing":           {"", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenario(t, "abc", ringbuf.Rule{Limits: Limits{Events: 20}})
+			s.pull("c", 1, "f1#1")
+			s.split("ab", "c")
+			s.publish("a", c.published)
+			s.pull("c", 2, "f2#2 f3#3")
+			s.relays["c"].Trim(s.now, s.topic, s.log("c").visible)
+			s.connect("abc")
+			s.pass(3 * time.Second)
+			s.pull("a", 3, "f2#2 f3#3")
+			if got := s.resume("a", "2"); strings.HasPrefix(got, "GAP") != c.wantGap {
+				t.Errorf("the client gets %q, want a gap first: %v", got, c.wantGap)
+			}
+			s.pass(10 * time.Second)
+			s.pull("a", 3, "f4#4 f5#5")
+			s.want("a client at a later event", s.resume("a", "4"), "f5#5")
+		})
+	}
 }
