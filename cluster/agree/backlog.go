@@ -11,7 +11,7 @@ import "time"
 //     owner at once, as after a restart of the whole cluster, repetitions would fill the queues faster
 //     than they drain.
 //
-// None of this delays a failover: the link notices that a relay is dead.
+// These timeouts are for relays that live. That one is dead, its link notices sooner.
 
 const (
 	maxDistance = 600 * time.Millisecond // a longer round trip shows a backlog, not distance
@@ -36,10 +36,18 @@ func (r *Relay) roundTripTo(name string, limit time.Duration) time.Duration {
 // distance returns the round-trip time to a relay, without a backlog.
 func (r *Relay) distance(name string) time.Duration { return r.roundTripTo(name, maxDistance) }
 
+// answerTrips is how many round trips an answer may take: its own, and two in which an owner enlists a standby.
+const answerTrips = 3
+
 // isOverdue reports whether it is time to repeat a request that only this peer can answer.
 func (r *Relay) isOverdue(peer string, sent instant) bool {
 	waited := r.now.Sub(sent)
-	return waited >= r.cfg.Silence && waited >= r.cfg.Silence+2*r.roundTripTo(peer, maxBacklog)
+	if waited < r.cfg.Silence {
+		return false
+	}
+	distance := r.distance(peer)
+	backlog := r.roundTripTo(peer, maxBacklog) - distance
+	return waited >= r.cfg.Silence+answerTrips*distance+2*backlog
 }
 
 // isWorthReplacing reports whether it is time to ask another relay instead of a peer that has not answered.
@@ -48,16 +56,20 @@ func (r *Relay) isWorthReplacing(peer string, sent instant) bool {
 	return waited >= r.cfg.Silence && waited >= r.answerTimeout()+r.distance(peer)
 }
 
-// awaitAnswer has a topic reconciled when its request may have timed out. Round trips change, so after
-// Config.Silence it looks again at growing intervals.
-func (r *Relay) awaitAnswer(t *topic, sent instant) {
-	due := sent.Add(r.cfg.Silence)
-	if due.After(r.now) {
-		r.at(t, due)
+// awaitAnswer has a topic reconciled when isWorthReplacing or isOverdue may next become true.
+func (r *Relay) awaitAnswer(t *topic, peer string, sent instant) {
+	earliest := sent.Add(r.cfg.Silence)
+	if earliest.After(r.now) {
+		r.at(t, earliest)
 		return
 	}
-	interval := max(r.now.Sub(due), r.cfg.Pause)
-	r.in(t, min(interval, r.cfg.Silence))
+	for _, trips := range []time.Duration{1, answerTrips} {
+		if due := earliest.Add(trips * r.distance(peer)); due.After(r.now) {
+			r.at(t, due)
+			return
+		}
+	}
+	r.in(t, r.cfg.Silence) // the links may have drained by then
 }
 
 // answerTimeout returns how long to wait, apart from distance, before asking another relay. One prompt

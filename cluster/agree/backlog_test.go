@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"freshet/ringbuf"
 )
 
 // A queuedMessage waits for a slow relay. One without a Message is a ping, or the answer to one.
@@ -136,12 +138,84 @@ func TestOnlyAReplaceableRelayIsGivenUpForItsBacklog(t *testing.T) {
 		{"c", time.Second, true, true},
 		{"b", 1599 * time.Millisecond, false, false},
 		{"b", 1600 * time.Millisecond, true, false},
-		{"b", 21 * time.Second, true, true},
+		{"b", 22 * time.Second, true, true},
 	} {
 		sent := a.now.Add(-c.waited)
 		replace, repeat := a.isWorthReplacing(c.peer, sent), a.isOverdue(c.peer, sent)
 		if replace != c.replace || repeat != c.repeat {
 			t.Errorf("replace %v, repeat %v; want %+v", replace, repeat, c)
 		}
+	}
+}
+
+func (s *scenario) setRoundTrips(d time.Duration) {
+	for _, r := range s.relays {
+		r.SetRoundTrip(func(string) time.Duration { return d })
+	}
+}
+
+func TestWhenALostRequestIsRepeated(t *testing.T) {
+	drain := func(s *scenario) {
+		members := membersOf("abc")
+		members[0].State = Draining
+		s.relays["a"].View(s.now, members)
+	}
+	takeOverWithoutTheLog := func(s *scenario) {
+		s.side["a"] = "ac" // b misses the event, and c becomes the standby
+		s.commit("a", scripted("second"))
+		s.pass(2 * time.Second)
+		s.connect("a", "bc")
+	}
+	merge := func(s *scenario) {
+		s.split("ab", "c")
+		s.publish("c", "second")
+		s.connect("abc")
+	}
+	for _, c := range []struct {
+		request         string
+		cause           func(*scenario)
+		roundTrip, want time.Duration
+	}{
+		{"agree.Seal", drain, 500 * time.Millisecond, 1500 * time.Millisecond},
+		{"agree.Seal", drain, 10 * time.Second, 1600 * time.Millisecond},                       // a sealed topic commits nothing
+		{"agree.Pull", takeOverWithoutTheLog, 500 * time.Millisecond, 1600 * time.Millisecond}, // with a Pause
+		{"agree.Offer", merge, 500 * time.Millisecond, 2500 * time.Millisecond},
+	} {
+		s := newScenario(t, "abc", ringbuf.Rule{})
+		s.publish("c", "first")
+		s.setRoundTrips(c.roundTrip)
+		var sent []time.Time
+		s.loses = func(m Message) bool {
+			isRequest := fmt.Sprintf("%T", m) == c.request
+			if isRequest {
+				sent = append(sent, s.now)
+			}
+			return isRequest
+		}
+		c.cause(s)
+		s.deliver()
+		s.pass(10 * time.Second)
+		if len(sent) < 2 || sent[1].Sub(sent[0]) != c.want {
+			t.Errorf("%s with a round trip of %v was sent at %v, want it again after %v", c.request, c.roundTrip, sent, c.want)
+		}
+	}
+}
+
+// Each attempt behind a detour takes long. The first standby must not be due again when the second fails.
+func TestThirdStandbyAfterTwoSilentOnes(t *testing.T) {
+	s := newScenario(t, "abcd", ringbuf.Rule{})
+	s.publish("a", "first")
+	s.side["a"], s.side["b"], s.side["c"] = "ad", "bcd", "bcd"
+	for _, name := range []string{"b", "c"} {
+		s.relays["a"].LinkDown(s.now, name)
+		s.relays[name].LinkDown(s.now, "a")
+	}
+	s.pass(time.Minute)
+	s.setRoundTrips(450 * time.Millisecond)
+	s.side["d"] = "ad" // what d passes on is lost
+	s.commit("a", scripted("second"))
+	s.pass(4500 * time.Millisecond)
+	if s.answer.Outcome != Committed {
+		t.Errorf("the publisher got %+v", s.answer)
 	}
 }

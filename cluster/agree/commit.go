@@ -110,9 +110,9 @@ func (r *Relay) ensureStandby(t *topic) {
 		switch {
 		case here && r.reachable(o.standby) && !silent:
 			if !o.synced {
-				r.awaitAnswer(t, o.enlistedAt)
+				r.awaitAnswer(t, o.standby, o.enlistedAt)
 			} else if len(o.flight) > 0 {
-				r.awaitAnswer(t, o.flight[0].at)
+				r.awaitAnswer(t, o.standby, o.flight[0].at)
 			}
 			if !r.replaceStandby(t, eligible[0]) {
 				r.handOver(t)
@@ -126,7 +126,9 @@ func (r *Relay) ensureStandby(t *topic) {
 	}
 	next := ""
 	for _, n := range eligible {
-		if failed, tried := o.failed[n]; r.reachable(n) && !(tried && r.now.Sub(failed) < 2*r.cfg.Silence) {
+		failed, tried := o.failed[n]
+		failedLately := tried && r.now.Sub(failed) < 2*(r.cfg.Silence+r.distance(n))
+		if r.reachable(n) && !failedLately {
 			next = n
 			break
 		}

@@ -43,7 +43,7 @@ func (r *Relay) follow(t *topic) {
 		case !r.reachable(u.parent):
 			*u = upstream{skipRegional: true}
 		case !u.begun:
-			r.awaitAnswer(t, u.asked)
+			r.awaitAnswer(t, u.parent, u.asked)
 			return
 		case !r.rejoin(t):
 			return

@@ -64,8 +64,8 @@ func (r *Relay) onOwned(t *topic, from string, m Owned) {
 // reopen makes a sealed owner the owner again if the standby does not answer. Its new epoch is higher than the sealed one.
 func (r *Relay) reopen(t *topic) {
 	o := t.own
-	if !r.isWorthReplacing(o.standby, o.sealed) {
-		r.awaitAnswer(t, o.sealed)
+	if due := o.sealed.Add(r.cfg.Silence + r.distance(o.standby)); due.After(r.now) {
+		r.at(t, due)
 		return
 	}
 	t.role = owner

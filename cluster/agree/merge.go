@@ -38,7 +38,7 @@ func (r *Relay) offerUnmerged(t *topic) {
 		return
 	}
 	if o.to == to && !r.isOverdue(to, o.sent) {
-		r.awaitAnswer(t, o.sent)
+		r.awaitAnswer(t, to, o.sent)
 		return
 	}
 	if o.retry.After(r.now) {

@@ -229,7 +229,7 @@ func (r *Relay) forward(t *topic) {
 	case len(b.flight) == 0:
 	case b.to == r.cfg.Name && t.own != nil: // they wait for the standby
 	case b.to != r.cfg.Name && !r.isOverdue(b.to, b.sent): // resetPeer notices when the link ends
-		r.awaitAnswer(t, b.sent)
+		r.awaitAnswer(t, b.to, b.sent)
 	default:
 		b.resendAll()
 	}

@@ -19,7 +19,7 @@ type Config struct {
 	// Rules replace Limits and Ended for topics, but not for the cluster's own logs; nil: none.
 	Rules *ringbuf.Rules
 
-	Silence  time.Duration // a peer that owes an answer for this long is replaced; 1 s
+	Silence  time.Duration // a peer that owes an answer for this long, plus its distance, is replaced; 1 s
 	Inquiry  time.Duration // a candidate waits this long for the last answer, plus the round trip; 500 ms
 	Patience time.Duration // a publish that no owner has committed fails after this; 5 s
 	Reach    time.Duration // a subscriber waits this long for the log to reach its last id; 2 s

@@ -30,6 +30,7 @@ type scenario struct {
 	hasNoLabels bool // lost branches are offered as by earlier releases
 
 	onDecision func(relay string, d Decision) // can be nil
+	loses      func(m Message) bool           // can be nil
 
 	ticket  uint64
 	answer  Result
@@ -176,6 +177,9 @@ func (s *scenario) deliver() {
 }
 
 func (s *scenario) transmit(from, to string, m Message) {
+	if s.loses != nil && s.loses(m) {
+		return
+	}
 	if m = (&world{mutate: s.mutate}).mutated(nil, &node{r: s.relays[to], alive: true}, m); m == nil || !strings.Contains(s.side[from], to) {
 		return
 	}
