@@ -101,8 +101,9 @@ func (l *Log) replayedAfterMerge(seq uint64, within time.Duration) bool {
 		}
 		gap, _ := l.entry(a.Seq)
 		e, _ := l.entry(seq)
+		standsForEvicted := gap.Key == gapKey(a.Former.String()) // see evictedSince
 		isPulledSoonAfter := e.Feed.Named && !e.Merged && e.Commit-gap.Commit < within.Milliseconds()
-		if gap.Feed.Name == "" && isPulledSoonAfter && l.hasPublishedBetween(l.ancestry().fork(a.Former), seq) {
+		if standsForEvicted && isPulledSoonAfter && l.hasPublishedBetween(l.ancestry().fork(a.Former), seq) {
 			return true
 		}
 	}

@@ -32,9 +32,13 @@ func (t *topic) hasSubscribers() bool { return !strings.Contains(t.name, ":") }
 
 // gapEntry returns a freshet.gap. Those with the same cause have the same key.
 func (t *topic) gapEntry(reason ringbuf.GapReason, cause string) Entry {
+	return Entry{Key: gapKey(cause), Kind: Gap, Body: t.gapBody(reason, nil)}
+}
+
+func gapKey(cause string) Key {
 	key := KeyOf("gap\x00" + cause)
 	key[0] |= relayGiven
-	return Entry{Key: key, Kind: Gap, Body: t.gapBody(reason, nil)}
+	return key
 }
 
 // gapBody returns the body of a freshet.gap for one key, or with nil for all.
