@@ -67,7 +67,9 @@ type Members struct {
 	conflictAddress string // of another relay with this name; empty: none is known
 	examinedAddress string // the last that confirmNameConflict has contacted
 	addressShared   bool   // since then, a list of members had another name at examinedAddress
-	staleAddress    bool   // somebody has a wrong address of this relay, see peersToCorrect
+	staleList       bool   // somebody has a wrong address of this relay, or takes a living one for dead; see peersToCorrect
+
+	rumouredDead map[string]time.Time // see noteRumour
 }
 
 const defaultGossipPort = 7946
@@ -123,6 +125,7 @@ func (m *Members) start(ctx context.Context, link string) error {
 		m.linkAddress = net.JoinHostPort("", port)
 	}
 	m.alive = map[string]Member{}
+	m.rumouredDead = map[string]time.Time{}
 	m.wake = make(chan struct{}, 1)
 	m.addresses = newAddressBook()
 	m.log = &gossipLog{log: m.Log, distant: m.isDistant}
@@ -280,6 +283,7 @@ func (m *Members) update(n *memberlist.Node) {
 	}
 	m.mu.Lock()
 	m.alive[n.Name] = x
+	m.disputeRumour(n.Name)
 	m.mu.Unlock()
 	m.notify()
 }

@@ -82,7 +82,7 @@ func (m *Members) join(ctx context.Context) {
 	}
 }
 
-// waitToJoin waits for the next attempt. It returns early if a relay has gone out of view, or has a wrong address of this one. It
+// waitToJoin waits for the next attempt. It returns early if a relay has gone out of view, or has a stale list. It
 // returns false if ctx has ended.
 func (m *Members) waitToJoin(ctx context.Context, wait time.Duration) bool {
 	over := time.NewTimer(wait)
@@ -99,7 +99,7 @@ func (m *Members) waitToJoin(ctx context.Context, wait time.Duration) bool {
 		case <-check.C:
 		}
 		here := len(m.Alive())
-		if here < before || m.hasStaleAddress() {
+		if here < before || m.hasSeenStaleList() {
 			return true
 		}
 		before = here

@@ -17,7 +17,7 @@ func (c *membersConflict) NotifyConflict(existing, other *memberlist.Node) {
 	}
 	c.m.mu.Lock()
 	c.m.conflictAddress = other.Address()
-	c.m.staleAddress = true
+	c.m.staleList = true
 	c.m.mu.Unlock()
 }
 

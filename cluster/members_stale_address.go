@@ -21,7 +21,10 @@ func (x *membersMerge) NotifyMerge(list []*memberlist.Node) error {
 	self, started := m.alive[m.Name]
 	for _, n := range list {
 		if started && n.Name == m.Name && n.Address() != self.Gossip {
-			m.staleAddress = true
+			m.staleList = true
+		}
+		if n.State == memberlist.StateDead {
+			m.noteRumour(n.Name)
 		}
 		if n.Name != m.Name && n.Address() == m.examinedAddress {
 			m.addressShared = true
@@ -30,21 +33,21 @@ func (x *membersMerge) NotifyMerge(list []*memberlist.Node) error {
 	return nil
 }
 
-func (m *Members) hasStaleAddress() bool {
+func (m *Members) hasSeenStaleList() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.staleAddress
+	return m.staleList
 }
 
-// peersToCorrect returns the relays to exchange lists with after the old address of this relay was seen: all others, or maxConcurrentJoins
+// peersToCorrect returns the relays to exchange lists with after a stale list was seen: all others, or maxConcurrentJoins
 // of them, who tell the rest.
 func (m *Members) peersToCorrect() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.staleAddress {
+	if !m.staleList {
 		return nil
 	}
-	m.staleAddress = false
+	m.staleList = false
 	var list []string
 	for _, x := range m.alive {
 		if x.Name != m.Name {
