@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// A relay that takes another for dead believes only that one's own denial. If the two have no link, the
-// rumour must reach it through a third relay. But memberlist drops a rumour about a relay that it does
-// not know, as after a start. So when a relay comes into view that somebody's list had as dead, lists are
-// exchanged again. Otherwise the two would make no detour until the next periodic exchange.
+// If relay A takes C for dead, only C can refute that. Without a link between them, the rumour must reach C
+// through B. But memberlist drops a rumour about an unknown relay, and B knows none when it starts. So B
+// exchanges lists again when C comes into view. Otherwise A and C would make no detour until the next
+// periodic exchange.
 
 const rememberRumour = time.Minute // by then gossip has forgotten a dead relay
 

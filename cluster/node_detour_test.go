@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// r1 and r3 have no link, and take each other for dead while r2 is. They meet as soon as it returns.
+// r1 and r3 have no link, and take each other for dead while r2 is down. They meet as soon as it returns.
 func TestReturnOfTheRelayInBetween(t *testing.T) {
 	t.Parallel()
 	for _, seconds := range []time.Duration{6, 13, 20, 27, 60} { // gossip forgets the dead after 30

@@ -11,7 +11,7 @@ import "time"
 //     owner at once, as after a restart of the whole cluster, repetitions would fill the queues faster
 //     than they drain.
 //
-// These timeouts are for relays that live. That one is dead, its link notices sooner.
+// A link detects a dead relay sooner than these timeouts.
 
 const (
 	maxDistance = 600 * time.Millisecond // a longer round trip shows a backlog, not distance
@@ -56,7 +56,7 @@ func (r *Relay) isWorthReplacing(peer string, sent instant) bool {
 	return waited >= r.cfg.Silence && waited >= r.answerTimeout()+r.distance(peer)
 }
 
-// awaitAnswer has a topic reconciled when isWorthReplacing or isOverdue may next become true.
+// awaitAnswer has a topic reconciled at the deadlines of isWorthReplacing and isOverdue. With a backlog it polls.
 func (r *Relay) awaitAnswer(t *topic, peer string, sent instant) {
 	earliest := sent.Add(r.cfg.Silence)
 	if earliest.After(r.now) {

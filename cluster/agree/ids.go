@@ -51,6 +51,16 @@ func (t *topic) visibleID(e *Entry) string {
 	return ""
 }
 
+// mayBeOnLostBranch reports whether a new entry may be one that a lost branch had pulled and evicted. The
+// merge has appended only a gap for those, and a feed that lags brings them again. A client of that branch
+// would resume here, past all that it lacks. So the entry does not get its origin's id.
+func (l *Log) mayBeOnLostBranch(e *Entry, maxLag time.Duration) bool {
+	if !e.Feed.Named || l.rare == nil || l.rare.standInCommit == 0 {
+		return false
+	}
+	return e.Commit-l.rare.standInCommit < maxLag.Milliseconds()
+}
+
 // mayRepeat reports whether a client that resumes with the origin's id of the entry at seq may have
 // seen an event that the route gives it. The id does not say which branches the client has read.
 func (l *Log) mayRepeat(seq uint64, route *Route) bool {
@@ -90,30 +100,4 @@ func (l *Log) replayedAfterCrash(seq uint64, within time.Duration) (fork uint64,
 		}
 	}
 	return 0, false
-}
-
-// replayedAfterMerge is replayedAfterCrash for an event that a lost branch had pulled and evicted. The
-// merge has appended only a gap for it, so a feed that lags brings it again as a new event.
-func (l *Log) replayedAfterMerge(seq uint64, within time.Duration) bool {
-	for _, a := range l.rare.aliases(l.base, seq) {
-		if odd := l.rare.oddEntry(a.Seq); odd.kind != Gap || !odd.merged {
-			continue
-		}
-		gap, _ := l.entry(a.Seq)
-		e, _ := l.entry(seq)
-		standsForEvicted := gap.Key == gapKey(a.Former.String()) // see evictedSince
-		isPulledSoonAfter := e.Feed.Named && !e.Merged && e.Commit-gap.Commit < within.Milliseconds()
-		if standsForEvicted && isPulledSoonAfter && l.hasPublishedBetween(l.ancestry().fork(a.Former), seq) {
-			return true
-		}
-	}
-	return false
-}
-
-// hasPublishedBetween reports whether an event after one sequence, up to another, may be a publisher's.
-func (l *Log) hasPublishedBetween(after, upTo uint64) bool {
-	return !l.onlyFeedsEvictedSince(after) || slices.ContainsFunc(l.after(after, upTo), func(e Entry) bool {
-		isRestated := e.Merged && len(e.Former) == 0
-		return e.Kind == Event && e.Feed.Name == "" && !isRestated
-	})
 }

@@ -146,12 +146,9 @@ func TestRestartAtAChangeOfOwnerGetsNoGap(t *testing.T) {
 
 // A client has read f2 on a side that evicts it before the merge. The other side pulls f2 only afterwards.
 func TestResumeAtAnEventThatALostBranchEvicted(t *testing.T) {
-	for name, c := range map[string]struct {
-		published string
-		wantGap   bool
-	}{
-		"it lacks a published event": {"p", true},
-		"it lacks nothing":           {"", false},
+	for name, c := range map[string]struct{ published, retained string }{
+		"it lacks an event of the other side": {published: "p"},
+		"it lacks an event of its own side":   {retained: "f4#4"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScenario(t, "abc", ringbuf.Rule{Limits: Limits{Events: 20}})
@@ -160,15 +157,18 @@ func TestResumeAtAnEventThatALostBranchEvicted(t *testing.T) {
 			s.publish("a", c.published)
 			s.pull("c", 2, "f2#2 f3#3")
 			s.relays["c"].Trim(s.now, s.topic, s.log("c").visible)
+			s.pull("c", 2, c.retained)
 			s.connect("abc")
 			s.pass(3 * time.Second)
-			s.pull("a", 3, "f2#2 f3#3")
-			if got := s.resume("a", "2"); strings.HasPrefix(got, "GAP") != c.wantGap {
-				t.Errorf("the client gets %q, want a gap first: %v", got, c.wantGap)
+			s.pull("a", 3, "f2#2 f3#3 f4#4")
+			if got := s.resume("a", "2"); !strings.HasPrefix(got, "GAP") {
+				t.Errorf("the client gets %q, want a gap first", got)
 			}
-			s.pass(10 * time.Second)
-			s.pull("a", 3, "f4#4 f5#5")
-			s.want("a client at a later event", s.resume("a", "4"), "f5#5")
+			l := s.log("a")
+			lastID := l.ring.ID(l.position(l.visible))
+			s.pass(5 * time.Second)
+			s.pull("a", 3, "f5#5")
+			s.want("a client that has read everything", s.resume("a", lastID), "f5#5")
 		})
 	}
 }

@@ -18,6 +18,8 @@ type rarities struct {
 
 	originals originals
 	reusedIDs bool // see ids.go
+
+	standInCommit int64 // Commit of the newest entry that isStandIn; 0: there was none
 }
 
 // goneEvent is an event that this log does not keep any more, or never had.
@@ -46,6 +48,9 @@ func (l *Log) noteRare(e *Entry) {
 	}
 	if e.Original != (Original{}) {
 		l.noteOriginal(MergedValue{e.Seq, e.Original})
+	}
+	if e.isStandIn() {
+		l.rare.standInCommit = e.Commit
 	}
 	if odd {
 		o := oddEntry{seq: e.Seq, kind: e.Kind, merged: e.Merged}

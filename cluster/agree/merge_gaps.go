@@ -92,6 +92,11 @@ func (t *topic) evictedSince(l *Log, fork uint64) (entries []Entry) {
 	return append(entries, gap)
 }
 
+// isStandIn reports whether an entry is the gap of evictedSince, after its merge.
+func (e *Entry) isStandIn() bool {
+	return e.Kind == Gap && slices.ContainsFunc(e.Former, func(p Position) bool { return e.Key == gapKey(p.String()) })
+}
+
 // onlyFeedsEvictedSince reports whether all evicted events after seq are known to be from feeds,
 // which the other side of a partition has probably pulled too.
 func (l *Log) onlyFeedsEvictedSince(seq uint64) bool {

@@ -66,9 +66,6 @@ func (r *Relay) resumeAt(t *topic, s *resume, route Route) {
 	if gone := l.newestGone(); !byOrigin && s.id == gone.id {
 		seq, byOrigin = gone.seq, true
 	}
-	if byOrigin && route.Found == Known && l.replayedAfterMerge(seq, r.cfg.Patience) {
-		route = Route{Found: Evicted}
-	}
 	if byOrigin && route.Found == Known {
 		route.Vanished = route.Vanished || l.mayRepeat(seq, &route)
 		if fork, replayed := l.replayedAfterCrash(seq, r.cfg.Patience); replayed {

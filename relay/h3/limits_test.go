@@ -450,7 +450,7 @@ func TestBurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { testBurst(t, 600, 4096) }) // the default on nine cores
 }
 
-// testBurst takes less than a quarter of the handshakes. More clients would have to prove their address,
+// In testBurst, clients must be below a quarter of handshakes. More would have to prove their address,
 // which spreads them.
 func testBurst(t *testing.T, clients int32, handshakes int) {
 	nw := newNetwork()

@@ -220,8 +220,8 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // mostAcceptors is how many goroutines accept connections, at most. quic-go refuses connections while 32 wait to be accepted, which soon
-// happens on a busy machine. A connection does not count as waiting if a goroutine does. So each of Options.Handshakes gets one, up to
-// this bound on their memory.
+// happens on a busy machine. A connection does not count as waiting if a goroutine does. So Run starts one for each of Options.Handshakes,
+// up to this bound on their memory.
 const mostAcceptors = 4096
 
 // accept opens connections until ctx ends, or the listener fails.
