@@ -97,12 +97,15 @@ func (r *Relay) noteFormerPull(t *topic, by FeedMark) {
 // standby refuses that.
 func (r *Relay) renewOwnership(feed string, seen uint64) {
 	t := r.topics[feed]
-	if t == nil || t.role != owner || seen <= t.own.told || t.own.told == 0 {
+	if t == nil || t.own == nil || seen <= t.own.told || t.own.told == 0 {
 		return
 	}
 	r.sawEpoch(seen)
 	o := t.own
 	o.told = 0
+	if t.role == sealed { // if the handover fails, reopen begins a new epoch
+		return
+	}
 	switch {
 	case o.epoch > seen: // it has a later epoch already, since it replaced its standby
 		r.tellOwnership(t)

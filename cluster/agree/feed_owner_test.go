@@ -58,3 +58,27 @@ func TestClaimsOfTwoOwners(t *testing.T) {
 		}
 	}
 }
+
+// A feed's owner hears of a later pull during a handover, which then fails. Its process pulls no more
+// until it has a later epoch.
+func TestLaterPullDuringAFailedHandover(t *testing.T) {
+	s := newScenario(t, "abc", smallRing)
+	s.publish("a", "cursor")
+	s.loses = func(m Message) bool {
+		_, isSeal := m.(Seal)
+		return isSeal
+	}
+	a, members := s.relays["a"], membersOf("abc")
+	members[0].State = Draining
+	a.View(s.now, members)
+	s.deliver()
+	if role := a.topics[s.topic].role; role != sealed {
+		t.Fatalf("a is %v, want sealed", role)
+	}
+	later := s.epochs[s.topic] + 1000<<nonceBits
+	a.renewOwnership(s.topic, later)
+	s.pass(2 * time.Second)
+	if got := s.epochs[s.topic]; got <= later {
+		t.Errorf("the feed is owned in epoch %d, want one above %d", got, later)
+	}
+}
