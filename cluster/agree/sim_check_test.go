@@ -379,6 +379,19 @@ func (n *node) mayRepeat(topic string, e Entry) bool {
 	return known && at.Seq > t.target().visible
 }
 
+// onlyPlansExpiry says that another owner has derived the same expiry by itself, and not committed it. That
+// is no copy: if it steps down and the key is then updated, the key must not expire.
+func (n *node) onlyPlansExpiry(topic string, e Entry) bool {
+	t := n.topicOf(topic)
+	if t == nil || t.own == nil || !e.isExpiry() {
+		return false
+	}
+	l := t.target()
+	at, known := l.knownAt(e)
+	_, hasCopy := l.find(e.Position)
+	return known && at.Seq > l.visible && !hasCopy
+}
+
 // publishes says that a relay is about to publish an event, perhaps again.
 func (n *node) publishes(topic string, e Entry) bool {
 	t := n.topicOf(topic)
@@ -560,6 +573,9 @@ func (c *checker) killed(n *node) {
 			elsewhere := false
 			alone := n.r.topics[topic].own != nil && n.r.topics[topic].own.alone
 			for _, o := range c.w.nodes {
+				if o.onlyPlansExpiry(topic, e) {
+					continue
+				}
 				elsewhere = elsewhere || o != n && o.alive && o.holds(topic, e) && !((alone || o.paused) && o.dismissed(topic, n)) && !(alone && o.mayRepeat(topic, e))
 			}
 			for _, o := range c.w.nodes {
