@@ -3,7 +3,6 @@ package nats
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,25 +52,35 @@ func TestServersOfACluster(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	servers[0].start()
-	var ids []string
 	for _, s := range servers {
-		var got []string
-		for r := open(t, s, first.Cursor); len(got) < len(want); {
-			events, err := r.reader.Next(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, e := range events {
-				got = append(got, e.ID)
-			}
+		again := readFrom(t, s, first, len(want))
+		if diff := gocmp.Diff(want, again.lines); diff != "" {
+			t.Errorf("records at %s (-want +got):\n%s", s.address, diff)
 		}
-		if ids == nil {
-			ids = got
-		}
-		if !slices.Equal(got, ids) {
-			t.Errorf("%s has other ids than %s:\n%s", s.address, servers[0].address, gocmp.Diff(ids, got))
+		if diff := gocmp.Diff(l.ids, again.ids); diff != "" {
+			t.Errorf("ids at %s (-want +got):\n%s", s.address, diff)
 		}
 	}
+}
+
+// readFrom reads count records from one server. It uses a Source, which reconnects: NATS leaves some
+// requests unanswered while a server rejoins its cluster.
+func readFrom(t *testing.T, s *server, after origin.Place, count int) *ledger {
+	t.Helper()
+	var l ledger
+	source := &origin.Source{
+		Open: (&Stream{URLs: []string{s.url()}}).Open, Topic: "t", Sink: &l,
+		Retry: 10 * time.Millisecond, MaxRetry: 100 * time.Millisecond,
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	go func() { done <- source.Run(ctx, after) }()
+	l.await(t, count)
+	stop()
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	return &l
 }
 
 func TestReplicatedInterestStream(t *testing.T) {

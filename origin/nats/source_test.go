@@ -19,6 +19,7 @@ import (
 type ledger struct {
 	mu    sync.Mutex
 	lines []string
+	ids   []string // of the events
 }
 
 func (l *ledger) note(line string) error {
@@ -44,6 +45,9 @@ func (l *ledger) await(t testing.TB, count int) {
 func (l *ledger) Append(_ context.Context, topic string, events []sse.Event) (committed int, id string, err error) {
 	for _, e := range events {
 		id, err = e.ID, l.note(topic+" "+string(e.Data))
+		l.mu.Lock()
+		l.ids = append(l.ids, e.ID)
+		l.mu.Unlock()
 	}
 	return len(events), id, err
 }
