@@ -124,8 +124,9 @@ func (r *Relay) renewOwnership(feed string, seen uint64) {
 }
 
 // tellOwnership tells this process under which epoch it owns the topic, when renewOwnership has raised it.
+// A sealed owner still has the old one.
 func (r *Relay) tellOwnership(t *topic) {
-	if o := t.own; o.told == 0 && (o.confirmed == o.epoch || o.alone) {
+	if o := t.own; o.told == 0 && t.role != sealed && (o.confirmed == o.epoch || o.alone) {
 		o.told = o.epoch
 		r.decide(Ownership{t.name, false, o.epoch})
 		r.decide(Ownership{t.name, true, o.epoch})

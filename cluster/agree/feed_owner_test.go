@@ -62,12 +62,24 @@ func TestClaimsOfTwoOwners(t *testing.T) {
 // A feed's owner hears of a later pull during a handover, which then fails. Its process pulls no more
 // until it has a later epoch.
 func TestLaterPullDuringAFailedHandover(t *testing.T) {
+	t.Run("idle", func(t *testing.T) { testLaterPullDuringAFailedHandover(t, false) })
+	t.Run("an Ack arrives under the seal", func(t *testing.T) { testLaterPullDuringAFailedHandover(t, true) })
+}
+
+func testLaterPullDuringAFailedHandover(t *testing.T, lateAck bool) {
 	s := newScenario(t, "abc", smallRing)
 	s.publish("a", "cursor")
+	var held []Message
+	holdsAcks := lateAck
 	s.loses = func(m Message) bool {
+		if _, isAck := m.(Ack); isAck && holdsAcks {
+			held = append(held, m)
+			return true
+		}
 		_, isSeal := m.(Seal)
 		return isSeal
 	}
+	s.commit("a", scripted("next"))
 	a, members := s.relays["a"], membersOf("abc")
 	members[0].State = Draining
 	a.View(s.now, members)
@@ -77,6 +89,11 @@ func TestLaterPullDuringAFailedHandover(t *testing.T) {
 	}
 	later := s.epochs[s.topic] + 1000<<nonceBits
 	a.renewOwnership(s.topic, later)
+	holdsAcks = false
+	for _, ack := range held {
+		s.transmit("b", "a", ack)
+	}
+	s.deliver()
 	s.pass(2 * time.Second)
 	if got := s.epochs[s.topic]; got <= later {
 		t.Errorf("the feed is owned in epoch %d, want one above %d", got, later)
