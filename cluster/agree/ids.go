@@ -51,16 +51,6 @@ func (t *topic) visibleID(e *Entry) string {
 	return ""
 }
 
-// mayBeOnLostBranch reports whether a new entry may be one that a lost branch had pulled and evicted. The
-// merge has appended only a gap for those, and a feed that lags brings them again. A client of that branch
-// would resume here, past all that it lacks. So the entry does not get its origin's id.
-func (l *Log) mayBeOnLostBranch(e *Entry, maxLag time.Duration) bool {
-	if !e.Feed.Named || l.rare == nil || l.rare.standInCommit == 0 {
-		return false
-	}
-	return e.Commit-l.rare.standInCommit < maxLag.Milliseconds()
-}
-
 // mayRepeat reports whether a client that resumes with the origin's id of the entry at seq may have
 // seen an event that the route gives it. The id does not say which branches the client has read.
 func (l *Log) mayRepeat(seq uint64, route *Route) bool {
@@ -100,4 +90,52 @@ func (l *Log) replayedAfterCrash(seq uint64, within time.Duration) (fork uint64,
 		}
 	}
 	return 0, false
+}
+
+// replayedAfterMerge is replayedAfterCrash for an event that a lost branch had pulled and evicted. The
+// merge has appended only a gap for it, so a feed that lags brings it again as a new event.
+func (l *Log) replayedAfterMerge(seq uint64, within time.Duration) (fork uint64, replayed bool) {
+	if l.rare == nil {
+		return 0, false
+	}
+	for _, standIn := range l.rare.standIns {
+		if standIn.Seq >= seq {
+			break
+		}
+		gap, _ := l.entry(standIn.Seq)
+		e, _ := l.entry(seq)
+		lag := time.Duration(e.Commit-gap.Commit) * time.Millisecond
+		if !e.Feed.Named || e.Merged || lag.Abs() >= within || l.hadPulledPast(standIn, e.Feed.Name) {
+			continue
+		}
+		if fork := l.ancestry().fork(standIn.Former); !l.onlyPulledBetween(fork, seq, e.Feed.Name) {
+			return fork, true
+		}
+	}
+	return 0, false
+}
+
+// hadPulledPast reports whether a feed had, before the merge, brought an event that the lost branch
+// had after its evicted ones. Then it does not bring those again.
+func (l *Log) hadPulledPast(standIn Alias, feed string) bool {
+	tree := l.ancestry()
+	return slices.ContainsFunc(l.rare.aliases(l.base, standIn.Seq), func(a Alias) bool {
+		return l.isPulledBy(a.Seq, feed) && tree.precedes(standIn.Former, a.Former)
+	})
+}
+
+// onlyPulledBetween reports whether the events between two sequences are one feed's, in its order.
+func (l *Log) onlyPulledBetween(after, before uint64, feed string) bool {
+	for seq := max(after, l.base) + 1; seq < before; seq++ {
+		if l.rare.oddEntry(seq).kind != Gap && !l.isPulledBy(seq, feed) {
+			return false
+		}
+	}
+	return l.onlyFeedsEvictedSince(after)
+}
+
+// isPulledBy reports whether a feed, and no merge, has appended the entry at seq.
+func (l *Log) isPulledBy(seq uint64, feed string) bool {
+	run := l.runs.byNumber(l.runs.find(seq))
+	return run != nil && l.rare.feeds[run.Key].Name == feed && !l.rare.oddEntry(seq).merged
 }

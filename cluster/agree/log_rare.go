@@ -12,14 +12,13 @@ type rarities struct {
 	merged   []Position          // see Log.noteMerged; never changed in place
 	placed   []Alias             // where entries stood on lost branches, ascending by Seq
 	at       map[Position]uint64 // the same, by former position
+	standIns []Alias             // those of placed that are gaps for evicted events; see Entry.standsInAt
 	odd      []oddEntry          // ascending by seq
 	feeds    map[Key]FeedMark    // by key, the pull of a feed for which a relay made it up
 	gone     goneEvent           // the newest of which another relay or the origin told the id
 
 	originals originals
 	reusedIDs bool // see ids.go
-
-	standInCommit int64 // Commit of the newest entry that isStandIn; 0: there was none
 }
 
 // goneEvent is an event that this log does not keep any more, or never had.
@@ -49,9 +48,6 @@ func (l *Log) noteRare(e *Entry) {
 	if e.Original != (Original{}) {
 		l.noteOriginal(MergedValue{e.Seq, e.Original})
 	}
-	if e.isStandIn() {
-		l.rare.standInCommit = e.Commit
-	}
 	if odd {
 		o := oddEntry{seq: e.Seq, kind: e.Kind, merged: e.Merged}
 		if renamed {
@@ -67,6 +63,9 @@ func (l *Log) noteRare(e *Entry) {
 	}
 	for _, p := range e.Former {
 		l.rare.place(e.Seq, p)
+		if e.standsInAt(p) {
+			l.rare.standIns = append(l.rare.standIns, Alias{p, e.Seq})
+		}
 	}
 }
 
@@ -182,6 +181,7 @@ func (r *rarities) dropBefore(first uint64) {
 		}
 		r.placed = r.placed[n:]
 	}
+	r.standIns = slices.DeleteFunc(r.standIns, func(a Alias) bool { return a.Seq < first })
 	r.odd = r.odd[r.indexOdd(first):]
 }
 
@@ -195,6 +195,7 @@ func (r *rarities) cut(seq uint64) {
 		delete(r.at, a.Former)
 	}
 	r.placed = r.placed[:n]
+	r.standIns = slices.DeleteFunc(r.standIns, func(a Alias) bool { return a.Seq > seq })
 	r.odd = r.odd[:r.indexOdd(seq+1)]
 	r.originals.list = r.originalsUpTo(seq)
 }

@@ -92,10 +92,8 @@ func (t *topic) evictedSince(l *Log, fork uint64) (entries []Entry) {
 	return append(entries, gap)
 }
 
-// isStandIn reports whether an entry is the gap of evictedSince, after its merge.
-func (e *Entry) isStandIn() bool {
-	return e.Kind == Gap && slices.ContainsFunc(e.Former, func(p Position) bool { return e.Key == gapKey(p.String()) })
-}
+// standsInAt reports whether an entry is the gap that evictedSince put at a position of a lost branch.
+func (e *Entry) standsInAt(p Position) bool { return e.Kind == Gap && e.Key == gapKey(p.String()) }
 
 // onlyFeedsEvictedSince reports whether all evicted events after seq are known to be from feeds,
 // which the other side of a partition has probably pulled too.

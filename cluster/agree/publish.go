@@ -444,9 +444,6 @@ func (r *Relay) appendNew(t *topic, e *Entry) Result {
 		placed.Kind = Event
 	}
 	placed.ID = t.visibleID(e)
-	if l.mayBeOnLostBranch(&placed, r.cfg.Patience) {
-		placed.ID = ""
-	}
 	l.append(&placed)
 	return Result{Outcome: Committed, Position: placed.Position, ID: placed.ID, Count: e.Number}
 }
