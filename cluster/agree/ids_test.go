@@ -4,7 +4,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"time"
 
 	"freshet/ringbuf"
 )
@@ -142,38 +141,4 @@ func TestRestartAtAChangeOfOwnerGetsNoGap(t *testing.T) {
 	s.relays["a"] = r
 	s.split("abc")
 	s.want("after the restart", s.resume("a", "y"), "3#z")
-}
-
-// One side evicts f2 and f3 before the merge. The other side's feed may bring them only afterwards.
-func TestResumeAtAnEventThatALostBranchEvicted(t *testing.T) {
-	for name, c := range map[string]struct {
-		published, pulled string // by the side that wins
-		retained          string // by the side that loses
-		lastID, want      string
-	}{
-		"it lacks an event of the other side": {published: "p", lastID: "2", want: "GAP p GAP f2#2 f3#3 f4#4 f5#5 f6#6"},
-		"it lacks an event of its own side":   {retained: "f4#4", lastID: "2", want: "GAP GAP f4#4 f2#2 f3#3 f5#5 f6#6"},
-		"it lacks nothing":                    {lastID: "2", want: "f3#3 f4#4 f5#5 f6#6"},
-		"the feed did not lag":                {published: "p", pulled: "f2#2 f3#3 f4#4", retained: "f4#4", lastID: "5", want: "f6#6"},
-		"its event came much later":           {published: "p", lastID: "6", want: ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newScenario(t, "abc", ringbuf.Rule{Limits: Limits{Events: 20}})
-			s.pull("c", 1, "f1#1")
-			s.split("ab", "c")
-			s.publish("a", c.published)
-			s.pull("a", 3, c.pulled)
-			s.pull("c", 2, "f2#2 f3#3")
-			s.relays["c"].Trim(s.now, s.topic, s.log("c").visible)
-			s.pull("c", 2, c.retained)
-			s.connect("abc")
-			s.pass(3 * time.Second)
-			s.pull("a", 3, "f2#2 f3#3 f4#4 f5#5")
-			s.pass(5 * time.Second)
-			s.pull("a", 3, "f6#6")
-			for _, relay := range s.names {
-				s.want("at "+relay, s.resume(relay, c.lastID), c.want)
-			}
-		})
-	}
 }

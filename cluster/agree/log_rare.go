@@ -12,7 +12,6 @@ type rarities struct {
 	merged   []Position          // see Log.noteMerged; never changed in place
 	placed   []Alias             // where entries stood on lost branches, ascending by Seq
 	at       map[Position]uint64 // the same, by former position
-	standIns []Alias             // those of placed that are gaps for evicted events; see Entry.standsInAt
 	odd      []oddEntry          // ascending by seq
 	feeds    map[Key]FeedMark    // by key, the pull of a feed for which a relay made it up
 	gone     goneEvent           // the newest of which another relay or the origin told the id
@@ -63,9 +62,6 @@ func (l *Log) noteRare(e *Entry) {
 	}
 	for _, p := range e.Former {
 		l.rare.place(e.Seq, p)
-		if e.standsInAt(p) {
-			l.rare.standIns = append(l.rare.standIns, Alias{p, e.Seq})
-		}
 	}
 }
 
@@ -181,7 +177,6 @@ func (r *rarities) dropBefore(first uint64) {
 		}
 		r.placed = r.placed[n:]
 	}
-	r.standIns = slices.DeleteFunc(r.standIns, func(a Alias) bool { return a.Seq < first })
 	r.odd = r.odd[r.indexOdd(first):]
 }
 
@@ -195,7 +190,6 @@ func (r *rarities) cut(seq uint64) {
 		delete(r.at, a.Former)
 	}
 	r.placed = r.placed[:n]
-	r.standIns = slices.DeleteFunc(r.standIns, func(a Alias) bool { return a.Seq > seq })
 	r.odd = r.odd[:r.indexOdd(seq+1)]
 	r.originals.list = r.originalsUpTo(seq)
 }

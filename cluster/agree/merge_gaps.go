@@ -32,13 +32,9 @@ func (t *topic) hasSubscribers() bool { return !strings.Contains(t.name, ":") }
 
 // gapEntry returns a freshet.gap. Those with the same cause have the same key.
 func (t *topic) gapEntry(reason ringbuf.GapReason, cause string) Entry {
-	return Entry{Key: gapKey(cause), Kind: Gap, Body: t.gapBody(reason, nil)}
-}
-
-func gapKey(cause string) Key {
 	key := KeyOf("gap\x00" + cause)
 	key[0] |= relayGiven
-	return key
+	return Entry{Key: key, Kind: Gap, Body: t.gapBody(reason, nil)}
 }
 
 // gapBody returns the body of a freshet.gap for one key, or with nil for all.
@@ -91,9 +87,6 @@ func (t *topic) evictedSince(l *Log, fork uint64) (entries []Entry) {
 	}
 	return append(entries, gap)
 }
-
-// standsInAt reports whether an entry is the gap that evictedSince put at a position of a lost branch.
-func (e *Entry) standsInAt(p Position) bool { return e.Kind == Gap && e.Key == gapKey(p.String()) }
 
 // onlyFeedsEvictedSince reports whether all evicted events after seq are known to be from feeds,
 // which the other side of a partition has probably pulled too.

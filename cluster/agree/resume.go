@@ -71,9 +71,6 @@ func (r *Relay) resumeAt(t *topic, s *resume, route Route) {
 		if fork, replayed := l.replayedAfterCrash(seq, r.cfg.Patience); replayed {
 			route = Route{After: max(min(fork, route.After), l.base), Vanished: true}
 		}
-		if fork, replayed := l.replayedAfterMerge(seq, r.cfg.Patience); replayed {
-			route = Route{After: max(min(fork, route.After), l.base), Vanished: true}
-		}
 		if !route.Vanished && !r.cfg.Alone {
 			t.noteResumes(Range{l.position(seq).Epoch, seq, seq})
 			r.shareResumes(t)
