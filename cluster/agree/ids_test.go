@@ -142,3 +142,31 @@ func TestRestartAtAChangeOfOwnerGetsNoGap(t *testing.T) {
 	s.split("abc")
 	s.want("after the restart", s.resume("a", "y"), "3#z")
 }
+
+// A client reads f2 on one side and resumes on the other. Its first side evicts f2 before the merge.
+func TestChangeOfSidesAtAnEventThatIsThenEvicted(t *testing.T) {
+	for name, c := range map[string]struct{ before, after, lastID, want string }{
+		"it has skipped a published event": {before: "p", lastID: "2", want: "GAP"},
+		"the published event came later":   {after: "p", lastID: "2"},
+		"it resumed before the partition":  {before: "p", lastID: "1"},
+		"there is only the feed":           {lastID: "2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenario(t, "abc", ringbuf.Rule{Limits: Limits{Events: 20}})
+			s.pull("c", 1, "f1#1")
+			s.split("ab", "c")
+			s.publish("a", c.before)
+			s.pull("a", 3, "f2#2")
+			s.publish("a", c.after)
+			s.pull("a", 3, "f3#3 f4#4")
+			s.pull("c", 2, "f2#2 f3#3")
+			s.resume("b", c.lastID)
+			s.relays["c"].Trim(s.now, s.topic, s.log("c").visible)
+			s.pull("c", 2, "f4#4")
+			head := s.log("a").visible
+			s.split("abc")
+			l := s.log("a")
+			s.want("what the merge appends", scriptOf(l.after(head, l.visible)), c.want)
+		})
+	}
+}

@@ -143,6 +143,9 @@ func (r *Relay) merge(t *topic, m Offer) []Adoption {
 			if e.Feed == valueOnly && !l.pulledToo(m.Entries[i+1:]) {
 				e.Feed = FeedMark{}
 			}
+			if e.Feed == valueOnly && t.mayHaveCrossedBefore(m.Entries[i+1], values.tree.fork(e.Position)) {
+				ambiguous = true
+			}
 		}
 		switch {
 		case known:

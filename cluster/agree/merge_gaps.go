@@ -90,8 +90,11 @@ func (t *topic) evictedSince(l *Log, fork uint64) (entries []Entry) {
 
 // onlyFeedsEvictedSince reports whether all evicted events after seq are known to be from feeds,
 // which the other side of a partition has probably pulled too.
-func (l *Log) onlyFeedsEvictedSince(seq uint64) bool {
-	for number := l.runs.find(seq + 1); seq < l.base; number++ {
+func (l *Log) onlyFeedsEvictedSince(seq uint64) bool { return l.onlyFeedsBetween(seq, l.base) }
+
+// onlyFeedsBetween reports whether all events after seq, up to and including last, are known to be from feeds.
+func (l *Log) onlyFeedsBetween(seq, last uint64) bool {
+	for number := l.runs.find(seq + 1); seq < last; number++ {
 		x := l.runs.byNumber(number)
 		if x == nil || x.At.Seq > seq+1 || l.rare == nil || l.rare.feeds[x.Key].Name == "" {
 			return false

@@ -216,3 +216,21 @@ func (l *Log) anySkips(crossings []crossing) bool {
 	}
 	return false
 }
+
+// mayHaveCrossedBefore is the audit for the events that a lost branch has evicted, which get no aliases.
+// next is the first event that the branch has kept. It reports whether a client has resumed before
+// that one in this log, and after an event that no feed has brought to both sides.
+func (t *topic) mayHaveCrossedBefore(next Entry, fork uint64) bool {
+	l := t.target()
+	end, known := l.findEvent(next)
+	if t.resumed == nil || !known {
+		return false
+	}
+	last := fork
+	for _, g := range t.resumed.ranges {
+		if g.From < end && l.has(Position{Epoch: g.Epoch, Seq: g.From}) {
+			last = max(last, min(g.To, end-1))
+		}
+	}
+	return !l.onlyFeedsBetween(fork, last)
+}
