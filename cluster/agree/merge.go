@@ -140,10 +140,11 @@ func (r *Relay) merge(t *topic, m Offer) []Adoption {
 		seq, known := l.findEvent(e)
 		if !known && e.Kind == Gap {
 			values.uncertain = values.uncertain || m.Partial
-			if e.Feed == valueOnly && !l.pulledToo(m.Entries[i+1:]) {
+			switch following := m.Entries[i+1:]; {
+			case e.Feed != valueOnly: // not a gap for a feed's evicted events
+			case !l.pulledToo(following): // also if none follows
 				e.Feed = FeedMark{}
-			}
-			if e.Feed == valueOnly && t.mayHaveCrossedBefore(m.Entries[i+1], values.tree.fork(e.Position)) {
+			case t.mayHaveCrossedBefore(following[0], values.tree.fork(e.Position)):
 				ambiguous = true
 			}
 		}

@@ -217,9 +217,9 @@ func (l *Log) anySkips(crossings []crossing) bool {
 	return false
 }
 
-// mayHaveCrossedBefore is the audit for the events that a lost branch has evicted, which get no aliases.
-// next is the first event that the branch has kept. It reports whether a client has resumed before
-// that one in this log, and after an event that no feed has brought to both sides.
+// mayHaveCrossedBefore reports whether a client may have skipped a published event by resuming between
+// fork and next, the oldest event that a lost branch has retained. auditResumes cannot tell: the events
+// that the branch has evicted get no aliases.
 func (t *topic) mayHaveCrossedBefore(next Entry, fork uint64) bool {
 	l := t.target()
 	end, known := l.findEvent(next)
