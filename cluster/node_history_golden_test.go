@@ -56,6 +56,15 @@ func TestGoldenRecordsWithHints(t *testing.T) {
 	checkSideFiles(t, "testdata/7bcaf6c8/history", 15)
 }
 
+// The same for release 0.6.0, with the side file presence, and with the cursors and counts of feeds.
+func TestGoldenRecordsWithPresence(t *testing.T) {
+	const folder = "testdata/874ad2ce/history"
+	checkSideFiles(t, folder, 9)
+	if presence, _ := readPresence(folder); presence == nil {
+		t.Error("the file presence is not recognized")
+	}
+}
+
 // A relay of 0.3.0 wrote this history during a partition and the merge of its five topics.
 func TestGoldenRecordsAfterAMerge(t *testing.T) {
 	merged := map[agree.Topic]bool{}

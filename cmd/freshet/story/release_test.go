@@ -37,6 +37,7 @@ var releases = []release{
 	newRelease("0.3.0", "716fa84"),
 	newRelease("0.4.0", "f1004a0"),
 	newRelease("0.5.0", "7bcaf6c8"),
+	newRelease("0.6.0", "874ad2ce"),
 }
 
 func newRelease(number, commit string) release {
