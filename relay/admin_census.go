@@ -26,6 +26,10 @@ type Census struct {
 
 	MemoryLimit int            `json:"memory_limit,omitempty"` // Limits.Memory
 	Costly      []clients.Cost `json:"costly,omitempty"`       // clients whose requests cost most beyond their responses
+
+	Connections     int `json:"connections,omitempty"`      // open, over TCP and HTTP/3
+	ConnectionLimit int `json:"connection_limit,omitempty"` // Limits.Connections, or less if file descriptors run out first
+	SubscriberLimit int `json:"subscriber_limit,omitempty"` // Limits.Subscribers
 }
 
 // Census visits every topic and client, and lists at most so many of each. With 100,000 topics, that takes
@@ -44,6 +48,11 @@ func (r *Relay) Census(most int) Census {
 	}
 	c.Costly = r.admission.meter.Costliest(most)
 	c.MemoryLimit = r.policy.Load().memory
+	c.Connections, c.SubscriberLimit = r.connections.Taken(), r.admission.subscribers.Most()
+	c.ConnectionLimit = r.connections.Most()
+	if files := connectionsFromDescriptors(); files != fallbackConnections {
+		c.ConnectionLimit = min(c.ConnectionLimit, files)
+	}
 	c.Deliveries, c.Bytes = r.topics.Delivered()
 	c.Timed, c.Delay = r.topics.Delays()
 	for l, n := range r.metrics.hits.refusals() {

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"freshet/cmd/freshet/cli"
-	"freshet/cmd/freshet/config"
 	"freshet/cmd/freshet/feeds"
 	"freshet/cmd/freshet/node"
 	"freshet/relay/clients"
@@ -25,9 +24,14 @@ import (
 var topCommand = &cli.Command{
 	Name:    "top",
 	Summary: "show live load across the cluster",
-	Details: `Shows each relay, the busiest topics and clients, the slowest clients, and limit hits. DELAY is the
-latency from commit to delivery. LAG is how long a feed has been behind its origin. On a terminal
-it refreshes every two seconds; otherwise it prints once. Rates are those of the last two seconds.
+	Details: `Shows each relay and region, the busiest topics and clients, the slowest clients, and limit hits. On
+a terminal it refreshes every two seconds; otherwise it prints once. Rates are those of the last two seconds.
+
+DELAY is the mean latency from commit to delivery; a region has that of its slowest relay. FULL is how
+much is in use of limits.connections or limits.subscribers, whichever is fuller. STATE names what is
+wrong: lost, no response, late (by a second or more), or nearly full (from 80%).
+
+LAG is how long a feed has been behind its origin.
 
 A costly client sends requests that search much and return little. CPU is the excess work as a
 percentage of one core, over about ten seconds. Beyond limits.address_share the client is throttled.
@@ -83,18 +87,11 @@ func describeTop(before, now node.Censuses) string {
 		fmt.Fprintln(&text)
 	}
 	names := slices.Sorted(maps.Keys(now))
-	var relays, clients []string
+	var clients []string
 	var pulled []pulledFeed
 	refused := map[string]uint64{}
 	for _, name := range names {
 		c, old := now[name], before[name]
-		perSecond := rateBetween(old.Time, c.Time)
-		delay := "-"
-		if timed := c.Timed - min(c.Timed, old.Timed); timed > 0 {
-			delay = seconds((c.Delay-old.Delay)/float64(timed), time.Millisecond/10).String()
-		}
-		relays = append(relays, fmt.Sprintf("%s\t%s\t%.0f\t%v\t%s\t%s\t%s", name, thousands(uint64(c.Subscribers)), perSecond(old.Deliveries, c.Deliveries),
-			config.Bytes(perSecond(old.Bytes, c.Bytes)), delay, thousands(uint64(c.TopicCount)), cmp.Or(c.Ready, "ready")))
 		for _, f := range c.Feeds {
 			pulled = append(pulled, pulledFeed{f, name})
 		}
@@ -102,7 +99,9 @@ func describeTop(before, now node.Censuses) string {
 			refused[l] += n - min(n, old.Refused[l])
 		}
 	}
-	table("RELAY\tVIEWERS\tDELIVERIES/S\tBYTES/S\tDELAY\tTOPICS\tSTATE", relays)
+	relays := relayLoads(before, now)
+	table("RELAY\tVIEWERS\tDELIVERIES/S\tBYTES/S\tDELAY\tTOPICS\tFULL\tREGION\tSTATE", relayRows(relays))
+	table("REGION\tREADY\tVIEWERS\tDELAY\tFULL\tSTATE", regionRows(relays))
 
 	var topics []string
 	for _, t := range busiest(before, now) {

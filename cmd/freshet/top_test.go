@@ -33,10 +33,10 @@ func TestDescribeTop(t *testing.T) {
 	c.Slow = []push.Slow{{Client: "192.0.2.9", Topic: "scores/match-42", Seconds: 7.25}}
 	c.Costly = []shares.Cost{{Client: netip.MustParsePrefix("2001:db8::/64"), Cores: .004}, {Client: netip.MustParsePrefix("192.0.2.8/32"), Cores: .196, Throttled: true}}
 	now["b"] = c
-	want := `RELAY  VIEWERS  DELIVERIES/S  BYTES/S  DELAY  TOPICS  STATE
-a      1,000    1000          1000KiB  2.4ms  1,500   ready
-b      200      0             0        2.4ms  1,500   draining
-c      0        0             0        2.4ms  1,500   ready
+	want := `RELAY  VIEWERS  DELIVERIES/S  BYTES/S  DELAY  TOPICS  FULL  REGION  STATE
+a      1,000    1000          1000KiB  2.4ms  1,500   -     -       ready
+b      200      0             0        2.4ms  1,500   -     -       draining
+c      0        0             0        2.4ms  1,500   -     -       ready
 
 TOPIC            VIEWERS  EVENTS/S
 scores/match-42  1,200    2.0

@@ -1,8 +1,11 @@
 package node
 
 import (
+	"context"
 	"net/http"
+	"slices"
 
+	"freshet/cluster"
 	"freshet/cmd/freshet/feeds"
 	"freshet/cmd/freshet/internal/views"
 	"freshet/relay"
@@ -23,6 +26,9 @@ type Census struct {
 
 	Version string `json:"version,omitempty"`
 	Memory  int    `json:"memory"` // bytes that count towards MemoryLimit
+
+	// Missing has the members that are lost or did not respond. Only the relay that was asked sets it.
+	Missing []cluster.MemberStatus `json:"missing,omitempty"`
 }
 
 func (n *Node) census() Census {
@@ -38,7 +44,20 @@ func (n *Node) serveTop(w http.ResponseWriter, r *http.Request) {
 	all := Censuses{"relay": own}
 	if !n.member.Alone {
 		all = censusQuestion.AskAll(r.Context(), n.member.Node, struct{}{})
+		own.Missing = n.missingFrom(r.Context(), all)
 		all[n.member.Name] = own
 	}
 	writeJSON(w, http.StatusOK, all)
+}
+
+// missingFrom returns the other members that have no census. One that is draining is not missed: it
+// stops responding shortly before it leaves.
+func (n *Node) missingFrom(ctx context.Context, all Censuses) []cluster.MemberStatus {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	status, _ := n.member.Status(ctx) // it fails only if this relay has left the cluster, which Ready says
+	return slices.DeleteFunc(status.Members, func(m cluster.MemberStatus) bool {
+		_, hasResponded := all[m.Name]
+		return hasResponded || m.Name == n.member.Name || m.State == "draining"
+	})
 }

@@ -1,7 +1,9 @@
 // Load, relays and feeds, from GET /top. Rates are differences between two samples.
 
 import { get, poll } from "./api.js";
-import { $, bytes, duration, element, number, pill, table, topicLink } from "./view.js";
+import { deliveryRate, elapsed, increase, sumOf } from "./rates.js";
+import { showRelays } from "./relays.js";
+import { $, duration, number, pill, table, topicLink } from "./view.js";
 
 /**
  * @typedef {object} Census One relay. An older release omits the optional fields.
@@ -11,6 +13,10 @@ import { $, bytes, duration, element, number, pill, table, topicLink } from "./v
  * @property {string} [version]
  * @property {number} [memory]
  * @property {number} [memory_limit]
+ * @property {number} [connections]
+ * @property {number} [connection_limit]
+ * @property {number} [subscriber_limit]
+ * @property {{name: string, region?: string, version?: string, state: string}[]} [missing] members without a census
  * @property {number} subscribers
  * @property {number} deliveries
  * @property {number} timed
@@ -42,13 +48,6 @@ export function startOverview() {
   });
 }
 
-/** The increase of a counter; 0 after a restart. @param {number} before @param {number} now */
-const increase = (before, now) => Math.max(0, now - before);
-/** Seconds between the last two samples, by the relay's clock. @param {Relay} r */
-const elapsed = r => Math.max(1, Date.parse(r.now.time) - Date.parse(r.before.time)) / 1000;
-/** @param {Relay} r */
-const deliveryRate = r => increase(r.before.deliveries, r.now.deliveries) / elapsed(r);
-
 /** @param {Record<string, Census>} response */
 function show(response) {
   const entries = Object.entries(response);
@@ -59,8 +58,7 @@ function show(response) {
     before: samples.at(-2)?.relays.get(name) ?? now,
     first: samples.find(s => s.relays.has(name))?.relays.get(name) ?? now,
   }));
-  const seen = new Set(samples.flatMap(s => [...s.relays.keys()]));
-  showRelays(relays, [...seen].filter(name => !Object.hasOwn(response, name)));
+  showRelays(relays);
   showCharts(relays);
   showFeeds(relays);
   showDemand(relays);
@@ -91,29 +89,6 @@ function draw(id, value) {
   const max = Math.max(1, ...line), step = 900 / Math.max(1, line.length - 1);
   const points = line.map((v, i) => `L${i ? i * step : -9} ${86 - 80 * v / max}`);
   $(`${id}Line`).setAttribute("d", `M-9 99 ${points.join(" ")} H909 V99 Z`); // closed outside the view box
-}
-
-/** @param {Relay[]} relays @param {string[]} missing */
-function showRelays(relays, missing) {
-  table("relays", ["Relay", "Region", "Version", "Viewers", "Deliveries/s", "Topics", "Topic memory", "Status"], relays.map(r => [
-    r.name, r.now.region || "–", r.now.version ?? "older release", number(r.now.subscribers), number(deliveryRate(r)),
-    number(r.now.topic_count), memoryGauge(r.now), r.now.ready ? pill("not ready", "bad") : pill("ready", "good"),
-  ]));
-  const problems = [
-    ...missing.map(name => `${name} does not respond`),
-    ...relays.filter(r => r.now.ready).map(r => `${r.name} is not ready: ${r.now.ready}`),
-  ];
-  const total = relays.length + missing.length;
-  $("trouble").textContent = problems.join("; ");
-  $("health").replaceChildren(pill(`${total - problems.length}/${total} ready`, problems.length ? "warning" : "good"));
-}
-
-/** @param {Census} census */
-function memoryGauge({ memory = 0, memory_limit: limit }) {
-  if (!limit) return "–";
-  const gauge = Object.assign(element("span"), { className: "gauge" });
-  gauge.style.setProperty("--used", `${Math.ceil(100 * memory / limit)}%`);
-  return element("span", `${bytes(memory)} of ${bytes(limit)}`, gauge);
 }
 
 /** @param {Relay[]} relays */
@@ -166,9 +141,6 @@ function showViews(relays) {
     ];
   }));
 }
-
-/** @param {number[]} numbers */
-const sumOf = numbers => numbers.reduce((sum, n) => sum + n, 0);
 
 /** @param {Relay[]} relays */
 function showTopTopics(relays) {

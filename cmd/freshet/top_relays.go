@@ -1,0 +1,188 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/node"
+	"freshet/relay/topic"
+)
+
+// The admin page judges relays by the same rules, in node/page/relays.js.
+const (
+	lateDelay      = time.Second
+	nearlyFullPart = 0.8 // as in the alert FreshetNearlyFull
+)
+
+// A relayLoad is a relay between two censuses.
+type relayLoad struct {
+	name        string
+	absence     string      // "lost" or "no response"; "" = it has responded
+	before, now node.Census // before is zero for a new relay; an absent one has only now.Region
+	isBehind    bool        // its viewers lack events that another relay had at the earlier census
+}
+
+// relayLoads returns all relays, absent ones included, by region and name.
+func relayLoads(before, now node.Censuses) (loads []relayLoad) {
+	for name, c := range now {
+		loads = append(loads, relayLoad{name: name, before: before[name], now: c, isBehind: lacksEvents(name, before, now)})
+		for _, m := range c.Missing {
+			absence := "no response"
+			if m.State == "lost" {
+				absence = "lost"
+			}
+			loads = append(loads, relayLoad{name: m.Name, absence: absence, now: node.Census{Region: m.Region}})
+		}
+	}
+	slices.SortFunc(loads, func(a, b relayLoad) int {
+		return cmp.Or(cmp.Compare(a.now.Region, b.now.Region), cmp.Compare(a.name, b.name))
+	})
+	return loads
+}
+
+// lacksEvents finds a relay that gets no events, and so has no deliveries to time. Only topics that
+// had viewers at both censuses count, since a relay copies a topic when its first viewer comes.
+func lacksEvents(name string, before, now node.Censuses) bool {
+	for _, own := range now[name].Topics {
+		wasWatched := func(t topic.Census) bool { return t.Topic == own.Topic && t.Subscribers > 0 }
+		if own.Subscribers == 0 || !slices.ContainsFunc(before[name].Topics, wasWatched) {
+			continue
+		}
+		isAhead := func(t topic.Census) bool { return t.Topic == own.Topic && t.Epoch == own.Epoch && t.Head > own.Head }
+		for _, other := range before {
+			if slices.ContainsFunc(other.Topics, isAhead) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// delay returns the mean latency from commit to delivery; 0 = no delivery was timed.
+func (r relayLoad) delay() time.Duration {
+	if r.now.Timed <= r.before.Timed {
+		return 0
+	}
+	const precision = time.Millisecond / 10
+	mean := seconds((r.now.Delay-r.before.Delay)/float64(r.now.Timed-r.before.Timed), precision)
+	return max(mean, precision)
+}
+
+// fullness returns the part in use of the fuller limit, of relays taken together; -1 = none has told
+// its limits, as releases before 0.7.0 do not.
+func fullness(relays ...relayLoad) float64 {
+	var connections, connectionLimit, subscribers, subscriberLimit float64
+	for _, r := range relays {
+		if r.now.ConnectionLimit > 0 {
+			connections += float64(r.now.Connections)
+			connectionLimit += float64(r.now.ConnectionLimit)
+			subscribers += float64(r.now.Subscribers)
+			subscriberLimit += float64(r.now.SubscriberLimit)
+		}
+	}
+	if connectionLimit == 0 {
+		return -1
+	}
+	return max(connections/connectionLimit, subscribers/subscriberLimit)
+}
+
+// problems returns what is wrong with the relay.
+func (r relayLoad) problems() (list []string) {
+	if r.absence != "" {
+		return []string{r.absence}
+	}
+	if r.now.Ready != "" {
+		list = append(list, r.now.Ready)
+	}
+	if r.isBehind || r.delay() >= lateDelay {
+		list = append(list, "late")
+	}
+	if fullness(r) >= nearlyFullPart {
+		list = append(list, "nearly full")
+	}
+	return list
+}
+
+func relayRows(relays []relayLoad) (rows []string) {
+	for _, r := range relays {
+		figures := "-\t-\t-\t-\t-\t-"
+		if r.absence == "" {
+			perSecond := rateBetween(r.before.Time, r.now.Time)
+			figures = fmt.Sprintf("%s\t%.0f\t%v\t%s\t%s\t%s",
+				thousands(uint64(r.now.Subscribers)), perSecond(r.before.Deliveries, r.now.Deliveries),
+				config.Bytes(perSecond(r.before.Bytes, r.now.Bytes)), delayText(r),
+				thousands(uint64(r.now.TopicCount)), percentText(fullness(r)))
+		}
+		state := cmp.Or(strings.Join(r.problems(), ", "), "ready")
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", r.name, figures, cmp.Or(r.now.Region, "-"), state))
+	}
+	return rows
+}
+
+// regionRows sums up each region. It returns nothing if all relays are in one.
+func regionRows(relays []relayLoad) (rows []string) {
+	regions := map[string][]relayLoad{}
+	for _, r := range relays {
+		regions[r.now.Region] = append(regions[r.now.Region], r)
+	}
+	if len(regions) < 2 {
+		return nil
+	}
+	for _, region := range slices.Sorted(maps.Keys(regions)) {
+		rows = append(rows, regionRow(region, regions[region]))
+	}
+	return rows
+}
+
+func regionRow(region string, relays []relayLoad) string {
+	var responded, ready, viewers int
+	var troubled []string
+	for _, r := range relays {
+		viewers += r.now.Subscribers
+		if r.absence == "" {
+			responded++
+		}
+		if r.absence == "" && r.now.Ready == "" {
+			ready++
+		}
+		if problems := r.problems(); len(problems) > 0 {
+			troubled = append(troubled, r.name+": "+strings.Join(problems, ", "))
+		}
+	}
+	viewersText, state := thousands(uint64(viewers)), cmp.Or(strings.Join(troubled, "; "), "ready")
+	if responded == 0 {
+		viewersText, state = "-", "unreachable"
+	}
+	return fmt.Sprintf("%s\t%d of %d\t%s\t%s\t%s\t%s", cmp.Or(region, "-"), ready, len(relays), viewersText,
+		delayText(relays...), percentText(fullness(relays...)), state)
+}
+
+// delayText returns the delay of the slowest relay.
+func delayText(relays ...relayLoad) string {
+	var longest time.Duration
+	isBehind := false
+	for _, r := range relays {
+		longest = max(longest, r.delay())
+		isBehind = isBehind || r.isBehind
+	}
+	switch {
+	case isBehind && longest < topEvery:
+		return ">" + topEvery.String()
+	case longest == 0:
+		return "-"
+	}
+	return longest.String()
+}
+
+func percentText(part float64) string {
+	if part < 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.0f%%", math.Floor(100*part))
+}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"freshet/cluster"
+	"freshet/cmd/freshet/node"
+	"freshet/relay"
+	"freshet/relay/topic"
+)
+
+func TestTopNamesWhatIsWrong(t *testing.T) {
+	before, now := node.Censuses{}, node.Censuses{}
+	add := func(name, region string, viewers int, delay float64, headBefore, headNow uint64) {
+		census := func(second int64, head uint64) node.Census {
+			return node.Census{Region: region, Census: relay.Census{
+				Time: time.Unix(second, 0), Subscribers: viewers, Timed: head, Delay: float64(head) * delay, TopicCount: 1,
+				Connections: viewers, ConnectionLimit: 1000, SubscriberLimit: 5000,
+				Topics: []topic.Census{{Topic: "scores", Subscribers: viewers, Head: head, Epoch: 7}},
+			}}
+		}
+		before[name], now[name] = census(100, headBefore), census(102, headNow)
+	}
+	add("hub1", "paris", 100, .002, 10, 14)
+	add("hub2", "paris", 850, .003, 10, 14)
+	add("idle", "paris", 0, 0, 3, 3)
+	add("frozen", "tokyo", 100, .1, 8, 8)
+	add("slow", "virginia", 100, 1.5, 8, 11)
+	asked := now["hub1"]
+	asked.Missing = []cluster.MemberStatus{{Name: "hung", Region: "virginia", State: "ready"}, {Name: "cut", Region: "lima", State: "lost"}}
+	now["hub1"] = asked
+
+	want := `RELAY   VIEWERS  DELIVERIES/S  BYTES/S  DELAY  TOPICS  FULL  REGION    STATE
+cut     -        -             -        -      -       -     lima      lost
+hub1    100      0             0        2ms    1       10%   paris     ready
+hub2    850      0             0        3ms    1       85%   paris     nearly full
+idle    0        0             0        -      1       0%    paris     ready
+frozen  100      0             0        >2s    1       10%   tokyo     late
+hung    -        -             -        -      -       -     virginia  no response
+slow    100      0             0        1.5s   1       10%   virginia  late
+
+REGION    READY   VIEWERS  DELAY  FULL  STATE
+lima      0 of 1  -        -      -     unreachable
+paris     3 of 3  950      3ms    31%   hub2: nearly full
+tokyo     1 of 1  100      >2s    10%   frozen: late
+virginia  1 of 2  100      1.5s   10%   hung: no response; slow: late
+`
+	got, _, _ := strings.Cut(describeTop(before, now), "\nTOPIC ")
+	if d := cmp.Diff(want, got); d != "" {
+		t.Error(d)
+	}
+}
