@@ -10,11 +10,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
-// A relay with a key listens on this machine's private address by default, where strangers cannot reach it. If there are several, the
-// operator must choose.
+// A relay with a key listens by default on the address of this machine that cluster.join names, since the others dial it. Otherwise it
+// listens on the private address, where strangers cannot reach it. If there are several, the operator must choose.
 
 // interfaceAddress is an address of a network interface.
 type interfaceAddress struct {
@@ -50,9 +51,18 @@ func (e bridgeError) servesJoin(join []string) bool {
 
 // privateAddress returns the address of this machine at which the other relays probably reach it.
 func privateAddress() (netip.Addr, error) {
-	interfaces, err := net.Interfaces()
+	local, err := localAddresses()
 	if err != nil {
 		return netip.Addr{}, err
+	}
+	return choosePrivate(local, routedAddresses())
+}
+
+// localAddresses returns the addresses of the interfaces that are up.
+func localAddresses() ([]interfaceAddress, error) {
+	interfaces, err := net.Interfaces()
+	if err != nil {
+		return nil, err
 	}
 	var local []interfaceAddress
 	for _, i := range interfaces {
@@ -61,7 +71,7 @@ func privateAddress() (netip.Addr, error) {
 		}
 		addrs, err := i.Addrs()
 		if err != nil {
-			return netip.Addr{}, err
+			return nil, err
 		}
 		for _, a := range addrs {
 			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
@@ -69,11 +79,63 @@ func privateAddress() (netip.Addr, error) {
 			}
 		}
 	}
-	return choosePrivate(local, routedAddresses())
+	return local, nil
 }
 
-// defaultGossipHost is privateAddress, or a bridge's address for a relay that may be content with it.
+// joinedAddress returns the address of this machine that Node.Join names; ok is false if it names none.
+func (n *Node) joinedAddress() (_ netip.Addr, ok bool) {
+	local, _ := localAddresses() // privateAddress reports the error
+	private, _ := privateAddress()
+	return chooseJoined(n.Network, n.Join, local, private)
+}
+
+// chooseJoined returns a local address that join names, directly or through DNS. Of several it prefers the usual
+// choice, and then IPv4. Loopback does not count, since many systems resolve their own name to it.
+func chooseJoined(network Network, join []string, local []interfaceAddress, usual netip.Addr) (_ netip.Addr, ok bool) {
+	isUnusual := func(a interfaceAddress) bool { return a.IsGlobalUnicast() && a.Addr != usual }
+	if !slices.ContainsFunc(local, isUnusual) {
+		return netip.Addr{}, false // there is no choice, so the start need not wait for DNS
+	}
+	found := make([][]netip.AddrPort, len(join))
+	var lookups sync.WaitGroup
+	for i, address := range join {
+		lookups.Go(func() { found[i], _ = lookUp(context.Background(), network, address, defaultGossipPort) }) // joining reports errors
+	}
+	lookups.Wait()
+	var own []netip.Addr
+	for _, at := range slices.Concat(found...) {
+		isLocal := slices.ContainsFunc(local, func(a interfaceAddress) bool { return a.Addr == at.Addr() })
+		if isLocal && at.Addr().IsGlobalUnicast() {
+			own = append(own, at.Addr())
+		}
+	}
+	switch {
+	case len(own) == 0:
+		return netip.Addr{}, false
+	case slices.Contains(own, usual):
+		return usual, true
+	}
+	return slices.MinFunc(own, netip.Addr.Compare), true
+}
+
+// advertiseJoined sets Advertise to the joinedAddress, if gossip listens on all addresses of its kind.
+func (n *Node) advertiseJoined() {
+	host, _, _ := net.SplitHostPort(n.Gossip)
+	listens := net.ParseIP(host)
+	if n.Advertise != "" || host != "" && !listens.IsUnspecified() {
+		return
+	}
+	ip, ok := n.joinedAddress()
+	if ok && (ip.Is4() || listens.To4() == nil) {
+		n.Advertise = ip.String()
+	}
+}
+
+// defaultGossipHost is joinedAddress, or privateAddress, or a bridge's address for a relay that may be content with it.
 func (n *Node) defaultGossipHost() (netip.Addr, error) {
+	if ip, ok := n.joinedAddress(); ok {
+		return ip, nil
+	}
 	ip, err := privateAddress()
 	if only, ok := errors.AsType[bridgeError](err); ok && only.servesJoin(n.Join) {
 		n.Log.Warn("listening for relays on a bridge of this machine: set cluster.advertise if relays on other machines must reach this one",

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -41,6 +42,43 @@ func TestChoosePrivate(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("of %q, routed by %q: %s, want %s", c.local, c.routed, got, c.want)
+		}
+	}
+}
+
+// namedHosts is a Network that only resolves names.
+type namedHosts struct {
+	Network
+	names map[string]string
+}
+
+func (n namedHosts) Resolve(_ context.Context, name string) ([]netip.Addr, error) {
+	ip, err := netip.ParseAddr(n.names[name])
+	return []netip.Addr{ip}, err
+}
+
+func TestChooseJoined(t *testing.T) {
+	network := namedHosts{names: map[string]string{"self": "100.64.0.1", "other": "100.64.0.2"}}
+	usual := netip.MustParseAddr("172.19.0.2")
+	local := []interfaceAddress{{Addr: usual}}
+	for _, ip := range []string{"127.0.1.1", "fe80::1", "100.64.0.1", "fdaa:0:1::2"} {
+		local = append(local, interfaceAddress{Addr: netip.MustParseAddr(ip)})
+	}
+	for join, want := range map[string]string{
+		"100.64.0.2 100.64.0.1":          "100.64.0.1",
+		"[fdaa:0:1::2]:7946 fdaa:0:2::2": "fdaa:0:1::2",
+		"fdaa:0:1::2 100.64.0.1":         "100.64.0.1",
+		"100.64.0.1 172.19.0.2":          "172.19.0.2",
+		"nobody other self:7946":         "100.64.0.1",
+		"other 127.0.1.1 fe80::1":        "",
+		"":                               "",
+	} {
+		got := ""
+		if ip, ok := chooseJoined(network, strings.Fields(join), local, usual); ok {
+			got = ip.String()
+		}
+		if got != want {
+			t.Errorf("with cluster.join %q: %q, want %q", join, got, want)
 		}
 	}
 }

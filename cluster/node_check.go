@@ -89,6 +89,7 @@ func (n *Node) fillAddresses(keyless bool) error {
 		}
 		n.Gossip = net.JoinHostPort(host, strconv.Itoa(defaultGossipPort))
 	}
+	n.advertiseJoined()
 	if n.Links == "" {
 		host, _, err := net.SplitHostPort(n.Gossip)
 		if err != nil {
