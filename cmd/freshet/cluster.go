@@ -60,7 +60,7 @@ where each epoch of its log begins. You can ask any relay; it asks the others.`,
 				}
 				return writeTopic(t.Stdout, s)
 			}
-			var s cluster.Status
+			var s clusterStatus
 			if err := admin.Get(ctx, t, path, &s); err != nil {
 				return err
 			}
@@ -69,8 +69,14 @@ where each epoch of its log begins. You can ask any relay; it asks the others.`,
 	},
 }
 
+// clusterStatus is the response to GET /cluster.
+type clusterStatus struct {
+	cluster.Status
+	DifferingKeys map[string][]string `json:"other_settings_keys"` // by relay; those before 0.7.0 do not tell
+}
+
 // writeCluster prints the members as a table, and below it how many topics the relay has.
-func writeCluster(w io.Writer, s cluster.Status, now time.Time) error {
+func writeCluster(w io.Writer, s clusterStatus, now time.Time) error {
 	var table, text bytes.Buffer
 	rows := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(rows, "NAME\tREGION\tROLE\tSTATE\tGOSSIP\tLINK\tDELAY\tQUIET\tLAG\tUP")
@@ -109,13 +115,16 @@ func writeCluster(w io.Writer, s cluster.Status, now time.Time) error {
 	if len(s.Differ) > 0 {
 		fmt.Fprintf(&text, "settings differ from those of %s\n", strings.Join(s.Differ, ", "))
 	}
+	for _, name := range slices.Sorted(maps.Keys(s.DifferingKeys)) {
+		fmt.Fprintf(&text, "  %s: %s\n", name, printable(strings.Join(s.DifferingKeys[name], ", ")))
+	}
 	if len(s.OtherFeeds) > 0 {
 		fmt.Fprintf(&text, "feeds or views differ from those of %s\n", strings.Join(s.OtherFeeds, ", "))
 	}
 	if s.Change != nil {
 		fmt.Fprintf(&text, "%v ago it %s\n", now.Sub(s.Change.Time).Round(time.Second), changeText(*s.Change))
 	}
-	writeVersions(&text, s)
+	writeVersions(&text, s.Status)
 	_, err := text.WriteTo(w)
 	return err
 }

@@ -13,7 +13,7 @@ func TestWriteCluster(t *testing.T) {
 	now := time.Date(2026, 11, 21, 15, 0, 0, 0, time.UTC)
 	lost := now.Add(-9 * time.Second)
 	var out strings.Builder
-	err := writeCluster(&out, cluster.Status{
+	status := cluster.Status{
 		Name: "a", Cluster: "test", Topics: agree.Counts{Topics: 7, Owned: 3, Standby: 2, Alone: 1, Lost: 2},
 		Members: []cluster.MemberStatus{
 			{Name: "a", Region: "north", Role: "any", State: "ready", Gossip: "127.0.0.1:7946", Links: "127.0.0.1:7947"},
@@ -25,7 +25,8 @@ func TestWriteCluster(t *testing.T) {
 		},
 		Differ: []string{"beta", "c"},
 		Change: &cluster.ChangeStatus{Time: now.Add(-6 * time.Second), Reason: "takeover", Peer: "d", Topics: 2},
-	}, now)
+	}
+	err := writeCluster(&out, clusterStatus{status, map[string][]string{"c": {"cors.origins", "topics.keys"}}}, now)
 	want := `NAME  REGION  ROLE  STATE     GOSSIP          LINK               DELAY  QUIET  LAG   UP
 a     north   any   ready     127.0.0.1:7946  (this)
 beta  -       hub   draining  127.0.0.1:7948  127.0.0.1:7949     420µs  120ms  2KiB  1m30s
@@ -36,6 +37,7 @@ a of test has 7 topics: owns 3, stands by for 2
 owned without a standby, since no other relay may own topics: 1
 without an owner: 2
 settings differ from those of beta, c
+  c: cors.origins, topics.keys
 6s ago it took over 2 topics from d, which was lost
 `
 	if err != nil || out.String() != want {
@@ -45,7 +47,7 @@ settings differ from those of beta, c
 
 func TestWriteClusterOfOneTopic(t *testing.T) {
 	var out strings.Builder
-	err := writeCluster(&out, cluster.Status{Name: "b", Topics: agree.Counts{Topics: 1, Standby: 1}}, time.Now())
+	err := writeCluster(&out, clusterStatus{Status: cluster.Status{Name: "b", Topics: agree.Counts{Topics: 1, Standby: 1}}}, time.Now())
 	if want := "\nb has 1 topic: owns 0, stands by for 1\n"; err != nil || !strings.HasSuffix(out.String(), want) {
 		t.Errorf("%v, %q, want the end %q", err, out.String(), want)
 	}

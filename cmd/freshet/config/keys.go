@@ -214,3 +214,20 @@ func (c *Config) SharedSum() uint64 {
 	}
 	return binary.BigEndian.Uint64(h.Sum(nil)) | 1
 }
+
+// SharedSums returns a hash for each setting in SharedSum that differs from its default, by its key.
+func (c *Config) SharedSums() map[string]uint64 {
+	sums := map[string]uint64{}
+	changed := Changes(Default(), c)
+	for _, k := range keys(c) {
+		section, _, _ := strings.Cut(k.path, ".")
+		isShared := slices.Contains(shared, section) || slices.Contains(shared, k.path)
+		followsForget := k.path == forgetKeysKey && c.Topics.ForgetKeys == c.Topics.Forget
+		if isShared && !followsForget && slices.Contains(changed, k.path) {
+			value, _ := json.Marshal([]any{k.value.Interface(), *k.rest}) // settings are plain data
+			sum := sha256.Sum256(value)
+			sums[k.path] = binary.BigEndian.Uint64(sum[:])
+		}
+	}
+	return sums
+}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"freshet/cluster"
 	"freshet/origin/sse"
 	"freshet/relay"
 )
@@ -57,7 +58,10 @@ func (n *Node) serveCluster(w http.ResponseWriter, r *http.Request) {
 		writeProblem(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
-	writeJSON(w, http.StatusOK, status)
+	writeJSON(w, http.StatusOK, struct {
+		cluster.Status
+		DifferingKeys map[string][]string `json:"other_settings_keys,omitempty"` // by relay
+	}{status, n.member.differingKeys(ctx, status.Differ)})
 }
 
 func (n *Node) serveTopic(w http.ResponseWriter, r *http.Request) {

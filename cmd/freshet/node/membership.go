@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -26,6 +27,8 @@ type membership struct {
 	// Static after construction.
 	drain time.Duration // how long topics can take to move when this relay leaves
 	ended chan struct{} // closed when Run returns
+
+	sums atomic.Pointer[settingSums] // of the settings in use
 }
 
 var roles = map[string]agree.Role{"any": agree.Any, "hub": agree.Hub, "edge": agree.Edge}
@@ -45,6 +48,7 @@ func newMembership(c *config.Config, log *slog.Logger, metrics prometheus.Regist
 	n.Linger, n.Ended, n.Forget = c.Topics.Linger, c.Topics.Ended, c.Topics.Forget
 	n.ForgetKeys = c.Topics.ForgetKeys
 	n.Settings, n.FeedSettings = c.SharedSum(), feedSettings(c)
+	m.sums.Store(new(sumSettings(c)))
 	n.History = cluster.History{Folder: c.History.Dir, Flush: c.History.Flush}
 	if c.History.Dir != "" && metrics != nil {
 		metrics.MustRegister(historyMetrics(n)...)

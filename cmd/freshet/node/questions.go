@@ -15,6 +15,7 @@ import (
 const (
 	censusQuestion      cluster.Question[struct{}, Census]                         = "census"
 	subscribersQuestion cluster.Question[string, int]                              = "subscribers" // of a topic
+	settingsQuestion    cluster.Question[struct{}, settingSums]                    = "settings"
 	ticketKeysQuestion  cluster.Question[struct{}, []tickets.Key]                  = "ticket-keys"
 	topicListQuestion   cluster.Question[catalog.Query, []catalog.Topic]           = "topic-list"
 	traceQuestion       cluster.Question[trace.Query, trace.Findings]              = "trace"
@@ -28,6 +29,7 @@ func (n *Node) handleQuestions() {
 	cluster.LoadQuestion.Handle(member, func(context.Context, struct{}) (int, error) { return n.relay.Subscribers(), nil })
 	censusQuestion.Handle(member, func(context.Context, struct{}) (Census, error) { return n.census(), nil })
 	subscribersQuestion.Handle(member, func(_ context.Context, topic string) (int, error) { return n.relay.SubscribersOf(topic), nil })
+	settingsQuestion.Handle(member, func(context.Context, struct{}) (settingSums, error) { return *n.member.sums.Load(), nil })
 	ticketKeysQuestion.Handle(member, n.ticketKeys)
 	topicListQuestion.Handle(member, n.localTopics)
 	traceQuestion.Handle(member, n.findings)

@@ -101,6 +101,7 @@ func (r *reloader) reload() (done Reloaded, err error) {
 	inUse.Take(c, done.Changed)
 	r.current = &inUse
 	member := r.node.member
+	member.sums.Store(new(sumSettings(&inUse)))
 	if err := errors.Join(member.SetSettings(inUse.SharedSum()), member.SetFeedSettings(feedSettings(&inUse))); err != nil {
 		r.node.log.Debug("the new settings were not announced yet", "error", err) // gossip repeats it
 	}
