@@ -21,6 +21,9 @@ type gzipStream struct {
 	begun   bool          // the header has come
 	partial []byte        // of a block whose end has not come
 	kept    *bytes.Buffer // the whole stream; nil: not kept
+
+	hasEnded  bool   // the relay has ended it
+	lastEvent uint64 // the number of its last event, if it has ended
 }
 
 const keepEvery = 100 // streams
@@ -93,7 +96,11 @@ func (g *gzipStream) check(published uint64, c *counts) error {
 		return err
 	}
 	text, err := io.ReadAll(z)
-	if err != io.ErrUnexpectedEOF { // the stream has not ended
+	if g.hasEnded {
+		published = g.lastEvent
+	}
+	isComplete := g.hasEnded && err == nil
+	if !isComplete && err != io.ErrUnexpectedEOF {
 		return fmt.Errorf("decompress a stream: %w", err)
 	}
 	s, got := subscriber{next: 1}, counts{}

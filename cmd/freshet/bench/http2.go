@@ -5,6 +5,7 @@ package bench
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -18,7 +19,8 @@ import (
 // An http2Stream is a subscriber on an HTTP/2 connection. It has no goroutine, so there can be a million of them.
 type http2Stream struct {
 	subscriber
-	window window
+	window   window
+	hasEnded bool
 }
 
 // readHTTP2 subscribes to all streams of connection i, and reads them.
@@ -32,6 +34,7 @@ func (r *run) readHTTP2(conn net.Conn, i int, answered func()) error {
 	framer.WriteWindowUpdate(0, widestWindow-initialWindow)
 	var streams []http2Stream
 	var window window // of the connection
+	var ended int     // streams
 	for unanswered := r.Streams; ; {
 		if err := out.Flush(); err != nil {
 			return err
@@ -47,13 +50,22 @@ func (r *run) readHTTP2(conn net.Conn, i int, answered func()) error {
 				return fmt.Errorf("DATA on stream %d, which was not opened", f.StreamID)
 			}
 			s := &streams[k]
-			if err := r.received(i, &s.subscriber, f.Data(), in.at); err != nil {
+			window.use(framer, 0, f.Length)
+			if s.hasEnded {
+				continue // a gzip stream's trailer
+			}
+			err := r.received(i, &s.subscriber, f.Data(), in.at)
+			if err != nil && !errors.Is(err, errEnded) {
 				return err
 			}
-			if f.StreamEnded() {
-				return errEnded
+			if err != nil || f.StreamEnded() {
+				s.hasEnded = true
+				r.resume(i, &s.subscriber)
+				if ended++; ended == len(streams) {
+					return nil
+				}
+				continue
 			}
-			window.use(framer, 0, f.Length)
 			s.window.use(framer, f.StreamID, f.Length)
 		case *http2.MetaHeadersFrame:
 			if status := f.PseudoValue("status"); status != "200" {
@@ -76,7 +88,9 @@ func (r *run) readHTTP2(conn net.Conn, i int, answered func()) error {
 		case *http2.RSTStreamFrame:
 			return fmt.Errorf("the relay reset a stream: %v", f.ErrCode)
 		case *http2.GoAwayFrame:
-			return fmt.Errorf("the relay closes the connection: %v", f.ErrCode)
+			if f.ErrCode != http2.ErrCodeNo { // otherwise the open streams go on
+				return fmt.Errorf("the relay closes the connection: %v", f.ErrCode)
+			}
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (r *run) readHTTP3(i int, answered func()) error {
 		}
 		r.readers.Go(func() {
 			defer cancel()
-			if err := r.readBody(response, i, s); r.reading.Err() == nil {
+			if err := r.resumeIfEnded(r.readBody(response, i, s), i, s); err != nil && r.reading.Err() == nil {
 				r.fail(err)
 			}
 		})

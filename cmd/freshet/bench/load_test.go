@@ -30,6 +30,7 @@ type naiveRelay struct {
 	past        map[string][]string
 	fault       func(event int, send func())
 	refuses     bool // to publish
+	endsAfter   int  // events of a live stream; 0 = never
 }
 
 func (n *naiveRelay) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -57,6 +58,7 @@ func (n *naiveRelay) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Accept-Encoding") == "gzip" {
 		w.Header().Set("Content-Encoding", "gzip")
 		z := gzip.NewWriter(w)
+		defer z.Close()
 		send = func(block string) {
 			fmt.Fprint(z, block)
 			z.Flush()
@@ -69,10 +71,13 @@ func (n *naiveRelay) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			send(e)
 		}
 	}
-	for {
+	for sent := 0; ; {
 		select {
 		case e := <-events:
 			send(e)
+			if sent++; sent == n.endsAfter {
+				return
+			}
 		case <-r.Context().Done():
 			return
 		}
@@ -192,6 +197,25 @@ func TestLoadOverEveryProtocol(t *testing.T) {
 				t.Errorf("the table says:\n%s", table.String())
 			}
 		})
+	}
+}
+
+// A relay of a cluster ends streams when it rebalances.
+func TestLoadResumesEndedStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("depends on real time")
+	}
+	for _, protocol := range []string{"h1", "h2", "h3"} {
+		for _, compressed := range []bool{false, true} {
+			load := Load{Protocol: protocol, Connections: 3, Streams: 4, Gzip: compressed}
+			if protocol == "h1" {
+				load.Streams = 1
+			}
+			result, err := runAgainst(t, &naiveRelay{endsAfter: 15}, true, load)
+			if err != nil || result.moved < uint64(result.Subscribers) {
+				t.Errorf("%s, gzip %v: want every stream moved, and nothing lost: %+v, %v", protocol, compressed, result, err)
+			}
+		}
 	}
 }
 

@@ -54,6 +54,7 @@ type Result struct {
 	Beside *Result `json:"beside,omitempty"` // for the subscriber of another topic
 
 	load           Load
+	moved          uint64        // streams that the relay ended, and that were opened again
 	measured       uint64        // deliveries in the measured phase
 	busyConnection float64       // memory of a connection after the last event
 	writes         float64       // to the socket of a subscriber, while events were published
@@ -68,7 +69,7 @@ func (r *run) result(c counts) *Result {
 		Protocol: r.Protocol, TLS: r.url.Scheme == "https", Connections: r.Connections, Streams: r.Streams,
 		Subscribers: r.Connections * r.Streams, Topics: r.Topics, EventSize: r.Size,
 		Delivered: c.delivered, Expected: r.expected(), Lost: c.lost, Doubled: c.doubled, Gaps: c.gaps, Foreign: c.foreign,
-		BytesReceived: c.bytes, Decoded: len(r.kept), Broken: r.broken,
+		BytesReceived: c.bytes, Decoded: len(r.kept), Broken: r.broken, moved: c.moved,
 		LatencyP50: microseconds(c.latency.quantile(0.50)), LatencyP90: microseconds(c.latency.quantile(0.90)),
 		LatencyP99: microseconds(c.latency.quantile(0.99)), LatencyMax: microseconds(c.latency.quantile(1)),
 	}
@@ -113,6 +114,9 @@ func (r *Result) Print(w io.Writer) {
 	row("subscribers", "%d = %d connections x %d streams, %s, %s", r.Subscribers, r.Connections, r.Streams, r.Protocol, secure)
 	row("published", "%d events of %d bytes", r.Published, r.EventSize)
 	row("delivered", "%d of %d: %d lost, %d doubled, %d gaps, %d broken connections", r.Delivered, r.Expected, r.Lost, r.Doubled, r.Gaps, r.Broken)
+	if r.moved > 0 {
+		row("moved", "%d streams were ended by the relay, as when it rebalances, and opened again", r.moved)
+	}
 	row("rate", "%.0f deliveries/s", r.DeliveryRate)
 	if r.Delivered > 0 {
 		row("received", "%.0f bytes for an event, %d compressed streams decoded", float64(r.BytesReceived)/float64(r.Delivered), r.Decoded)

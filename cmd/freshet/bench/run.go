@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"runtime"
@@ -39,10 +40,13 @@ type run struct {
 	failure error      // error of the first of them
 	gzipped int        // compressed streams
 	kept    []*gzipStream
+
+	resumeTransports map[int]http.RoundTripper // by connection
 }
 
 func newRun(ctx context.Context, l Load) (*run, error) {
 	r := &run{Load: l, due: make([]schedule, l.Topics), tallies: make([]tally, runtime.GOMAXPROCS(0))}
+	r.resumeTransports = map[int]http.RoundTripper{}
 	r.url, _ = url.Parse(l.URL) // check has parsed it
 	name := rand.Text()[:8]
 	for i := range l.Topics {

@@ -85,8 +85,11 @@ func (r *run) followSegments(ctx context.Context, transport http.RoundTripper, i
 		}
 		opened()
 		s.end = nil
-		if err := r.readSegment(response, i, s); err != nil {
+		if err := r.readToEnd(response, i, s); err != nil {
 			return fmt.Errorf("read a segment: %w", err)
+		}
+		if s.end == nil {
+			return errors.New("read a segment: it ended before its boundary")
 		}
 		query.Set("last_event_id", s.end.id)
 		select {
@@ -97,8 +100,8 @@ func (r *run) followSegments(ctx context.Context, transport http.RoundTripper, i
 	}
 }
 
-// readSegment passes a response to its subscriber. The bytes that count are those after decompression.
-func (r *run) readSegment(response *http.Response, i int, s *subscriber) (err error) {
+// readToEnd passes a response to its subscriber. The bytes that count are those after decompression.
+func (r *run) readToEnd(response *http.Response, i int, s *subscriber) (err error) {
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("the relay answered %q", response.Status)
@@ -115,11 +118,8 @@ func (r *run) readSegment(response *http.Response, i int, s *subscriber) (err er
 		n, err = text.Read(buffer)
 		err = cmp.Or(r.received(i, s, buffer[:n], time.Now()), err)
 	}
-	switch {
-	case err != io.EOF:
+	if err != io.EOF {
 		return err
-	case s.end == nil:
-		return errors.New("it ended before its boundary")
 	}
 	return nil
 }

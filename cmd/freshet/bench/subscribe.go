@@ -9,15 +9,13 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"freshet/cmd/freshet/internal/measure"
 )
@@ -69,7 +67,8 @@ func (r *run) read(i int, answered func()) error {
 	defer conn.Close()
 	defer context.AfterFunc(r.reading, func() { conn.Close() })()
 	if r.Protocol == "ws" {
-		return r.readWebSocket(conn, i, answered)
+		s, request := r.newSubscriber(i)
+		return r.resumeIfEnded(r.readWebSocket(conn, request.URL, i, s, answered), i, s)
 	}
 	if r.Protocol == "h1" {
 		return r.readHTTP1(conn, i, answered)
@@ -77,19 +76,10 @@ func (r *run) read(i int, answered func()) error {
 	return r.readHTTP2(conn, i, answered)
 }
 
-// dial opens a TCP connection, with TLS if the URL says so. Over loopback, the connections come from several addresses:
-// each address has only some 28,000 ports, and only a share of the relay's connections.
+// dial opens a TCP connection, with TLS if the URL says so.
 func (r *run) dial(i int) (net.Conn, error) {
-	const sources = 16
-	dialer := &net.Dialer{Timeout: timeout}
-	host := r.url.Hostname()
-	if ip := net.ParseIP(host); host == "localhost" || ip.To4() != nil && ip.IsLoopback() {
-		dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(1+i%sources))}
-		dialer.Control = func(_, _ string, c syscall.RawConn) error {
-			// With this option, the kernel can use a port that is in use for another destination.
-			return c.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
-		}
-	}
+	dialer := measure.Dialer(r.url.Hostname(), i)
+	dialer.Timeout = timeout
 	conn, err := dialer.DialContext(r.reading, "tcp", r.address())
 	if err != nil || r.url.Scheme == "http" {
 		return conn, err
@@ -131,7 +121,7 @@ func (r *run) newSubscriber(stream int) (*subscriber, *http.Request) {
 	if r.Segment != "" {
 		query.Set("segment", r.Segment)
 	}
-	s := &subscriber{next: 1, paced: r.Every != ""}
+	s := &subscriber{next: 1, topic: topic, paced: r.Every != ""}
 	if r.watch.keys > 0 {
 		query.Set("keys", r.filter(stream, s))
 	}
@@ -178,7 +168,7 @@ func (r *run) readHTTP1(conn net.Conn, i int, answered func()) error {
 		return err
 	}
 	answered()
-	return r.readBody(response, i, s)
+	return r.resumeIfEnded(r.readBody(response, i, s), i, s)
 }
 
 // readBody reads a stream of connection i until it ends.
@@ -190,6 +180,9 @@ func (r *run) readBody(response *http.Response, i int, s *subscriber) error {
 	buffer := make([]byte, 4<<10)
 	for {
 		n, err := response.Body.Read(buffer)
+		if err == io.EOF {
+			err = errEnded
+		}
 		if err := cmp.Or(r.received(i, s, buffer[:n], time.Now()), err); err != nil {
 			return fmt.Errorf("read a stream: %w", err)
 		}

@@ -15,6 +15,8 @@ type subscriber struct {
 	kind    uint8       // plainStream or otherStream
 	opened  bool        // the first block has come
 	mirror  bool        // it gets frames, not text
+	resumed bool        // it has a new stream, which begins with events that it already has
+	topic   int         // of run.topics
 	paced   bool        // the relay can skip events that are not the newest
 	all     []uint64    // numbers of the next events, if the stream has several topics
 	others  uint64      // events of other keys between two that pass its filter
@@ -85,6 +87,7 @@ func (s *subscriber) block(block []byte, now time.Time, c *counts) {
 		s.end = parseSegmentEnd(block)
 	case !isEvent || !ok:
 		c.foreign++
+	case number < *next && s.resumed:
 	case number < *next:
 		c.doubled++
 	case s.others > 0 && (number-*next)%(s.others+1) != 0:
@@ -98,6 +101,7 @@ func (s *subscriber) block(block []byte, now time.Time, c *counts) {
 		c.delivered++
 		c.latency.record(now.Sub(time.Unix(0, due)))
 		*next = number + 1 + s.others
+		s.resumed = false
 	}
 }
 

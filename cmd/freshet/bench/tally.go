@@ -27,6 +27,7 @@ type counts struct {
 	lost      uint64 // events that were skipped
 	doubled   uint64 // events that came again
 	gaps      uint64 // freshet.gap events
+	moved     uint64 // streams that the relay ended, and that were opened again
 	foreign   uint64 // events that this run did not publish
 	bytes     uint64 // of the streams, as they came
 	latency   histogram
@@ -38,6 +39,7 @@ func (c *counts) add(o *counts) {
 	c.lost += o.lost
 	c.doubled += o.doubled
 	c.gaps += o.gaps
+	c.moved += o.moved
 	c.foreign += o.foreign
 	c.bytes += o.bytes
 	for i, n := range o.latency {

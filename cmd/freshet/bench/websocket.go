@@ -9,16 +9,16 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/url"
 	"slices"
 	"time"
 
 	"github.com/gobwas/ws"
 )
 
-// readWebSocket upgrades connection i, and reads it until it fails.
-func (r *run) readWebSocket(conn net.Conn, i int, answered func()) error {
-	s, request := r.newSubscriber(i)
-	in, _, err := ws.Dialer{}.Upgrade(conn, request.URL)
+// readWebSocket upgrades connection i, and reads it until it fails or the relay closes it.
+func (r *run) readWebSocket(conn net.Conn, target *url.URL, i int, s *subscriber, answered func()) error {
+	in, _, err := ws.Dialer{}.Upgrade(conn, target)
 	if err != nil {
 		return fmt.Errorf("upgrade to WebSocket: %w", err)
 	}
@@ -35,6 +35,8 @@ func (r *run) readWebSocket(conn net.Conn, i int, answered func()) error {
 		}
 		switch {
 		case err != nil:
+		case h.OpCode == ws.OpClose:
+			err = errEnded
 		case h.OpCode == ws.OpPing:
 			err = ws.WriteFrame(conn, ws.MaskFrame(ws.NewPongFrame(payload)))
 		case h.OpCode == ws.OpText:

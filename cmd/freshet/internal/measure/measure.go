@@ -167,3 +167,18 @@ func threadCPU() time.Duration {
 	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &used) // it cannot fail
 	return time.Duration(used.Nano())
 }
+
+// Dialer returns a dialer for connection i of a load on host. Over loopback, the connections come from several
+// addresses: each address has only some 28,000 ports, and only a share of the relay's connections.
+func Dialer(host string, i int) *net.Dialer {
+	const sources = 16
+	dialer := &net.Dialer{}
+	if ip := net.ParseIP(host); host == "localhost" || ip.To4() != nil && ip.IsLoopback() {
+		dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(1+i%sources))}
+		dialer.Control = func(_, _ string, c syscall.RawConn) error {
+			// With this option, the kernel can use a port that is in use for another destination.
+			return c.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
+		}
+	}
+	return dialer
+}
