@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"io"
 	"slices"
 	"time"
 
@@ -29,6 +30,16 @@ each delivery and its memory for each subscriber.
 From another machine, and over HTTP/3, all of the load comes from one address. For that, start the relay with
 -set limits.address_share=1.
 
+-follow rehearses a crowd on a topic of your own. It publishes nothing. Each of -connections is a viewer that
+asks as freshet.js does, with the state, gzip and pulses. The viewers spread over all addresses of each -url,
+arrive over -ramp, and stay for -duration more; 0 means until Ctrl-C. They resume at another relay when theirs
+fails or tells them to move. For a private topic, set FRESHET_TOKEN.
+
+  freshet bench -follow scores -url https://events.example.com -connections 10000 -ramp 1m -duration 10m
+
+It prints progress on standard error each second, and then a report. The exit status is 1 if an event was
+missed without a gap or doubled, or if no new event came.
+
 -suite starts relays of its own, and prints each result beside its target. -cluster starts a
 cluster of three relays. It prints how long a subscriber waits for the next event when a relay is killed or
 paused, and how long publishers wait for an acknowledgement.`,
@@ -38,7 +49,10 @@ paused, and how long publishers wait for an acknowledgement.`,
 
 func defineBench(flags *flag.FlagSet) cli.Action {
 	load, standard := bench.Load{}, bench.Default
-	flags.StringVar(&load.URL, "url", standard.URL, "`URL` of the relay; https for TLS")
+	var urls cli.Repeated
+	flags.Var(&urls, "url", "`URL` of the relay; https for TLS; with -follow, one or more (default "+standard.URL+")")
+	topic := flags.String("follow", "", "publish nothing, and follow this `TOPIC` as browsers do")
+	ramp := flags.Duration("ramp", 0, "with -follow: let the viewers arrive over this `TIME`")
 	flags.StringVar(&load.PublishURL, "publish-url", "", "publish to the relay at this `URL` instead")
 	flags.StringVar(&load.Protocol, "proto", "", "speak `PROTOCOL`: h1, h2 (over TLS), h2c, h3 or ws; default h1, with https h2")
 	flags.IntVar(&load.Connections, "connections", standard.Connections, "open `N` connections")
@@ -68,7 +82,16 @@ func defineBench(flags *flag.FlagSet) cli.Action {
 	filter := flags.String("case", "", "with -suite: measure only the cases whose name contains `TEXT`")
 	plainHTTP3 := flags.Bool("plain-http3", false, "used by -suite: run the server that HTTP/3 is compared with")
 	return cli.WithoutArguments(func(ctx context.Context, t *cli.Terminal) error {
+		if len(urls) == 0 {
+			urls = cli.Repeated{standard.URL}
+		}
+		load.URL = urls[len(urls)-1]
+		follows, err := checkFollowFlags(flags)
 		switch {
+		case err != nil:
+			return err
+		case follows:
+			return benchFollow(ctx, t, *topic, urls, *ramp, load, *asJSON)
 		case *plainHTTP3:
 			certificate, err := node.SelfSigned(nil, time.Now())
 			if err != nil {
@@ -95,11 +118,15 @@ func defineBench(flags *flag.FlagSet) cli.Action {
 			result.Print(t.Stdout)
 			return err
 		}
-		encoder := json.NewEncoder(t.Stdout)
-		encoder.SetIndent("", "  ")
-		if failed := encoder.Encode(result); failed != nil {
+		if failed := printIndented(t.Stdout, result); failed != nil {
 			return failed
 		}
 		return err
 	})
+}
+
+func printIndented(w io.Writer, result any) error {
+	encoder := json.NewEncoder(w)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(result)
 }

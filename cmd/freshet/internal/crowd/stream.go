@@ -1,0 +1,313 @@
+//go:build linux
+
+package crowd
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"freshet/origin/sse"
+)
+
+const (
+	pulseSlack   = 2 * time.Second  // how much older than its interval a pulse may be
+	firstSilence = 45 * time.Second // the limit without pulses
+	maxEvent     = 64 << 20
+)
+
+var (
+	errMoved      = errors.New("the relay told the viewer to move")
+	errTopicEnded = errors.New("the topic has ended")
+	errSilent     = errors.New("the relay was silent")
+	errToldToWait = errors.New("the relay told the viewer to retry: it is full, draining or not ready")
+)
+
+// A refusal is a response that a retry would not change.
+type refusal struct{ error }
+
+// A stream is one attempt of a viewer.
+type stream struct {
+	*viewer
+	relay *relay
+
+	// The outcome.
+	isOpen bool          // freshet.open has come
+	wait   time.Duration // before the next attempt, as the relay has named it; 0 = it has not
+	err    error
+
+	requestedAt time.Time
+	decoder     sse.Decoder
+	openRetry   time.Duration // the retry line of the opening block
+	isInState   bool          // the events are those of a state
+	isDoubted   bool          // the last pulse had the topic as behind or down
+	pulseTime   time.Time     // of the last pulse, by the relay's clock
+}
+
+func (s *stream) isFinal() bool {
+	_, isRefusal := errors.AsType[refusal](s.err)
+	return isRefusal || errors.Is(s.err, errTopicEnded)
+}
+
+// read connects and reads until the stream ends. It always returns an error.
+func (s *stream) read(ctx context.Context) error {
+	transport, release, err := s.run.connect(ctx, s.relay, s.number, s.sessions)
+	if err != nil {
+		return err
+	}
+	defer release()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(s.silenceLimit(), func() { cancel(errSilent) })
+	defer silence.Stop()
+
+	text, err := s.request(ctx, transport)
+	if err == nil {
+		err = s.readLines(text, func() { silence.Reset(s.silenceLimit()) })
+	}
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+func (s *stream) silenceLimit() time.Duration { return cmp.Or(2*s.bound, firstSilence) }
+
+// request asks as freshet.js does, and returns the text of the stream. The end of ctx closes it.
+func (s *stream) request(ctx context.Context, transport http.RoundTripper) (io.Reader, error) {
+	query := url.Values{"from": {"state"}, "pulse": {"true"}, "move": {"true"}}
+	if s.lastID != "" {
+		query.Set("last_event_id", s.lastID)
+		query.Set("catch_up", "state")
+	}
+	if s.lastID != "" && s.log != "" {
+		query.Set("log", s.log)
+	}
+	request, err := s.run.newRequest(ctx, s.relay, query)
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Accept", "text/event-stream")
+	request.Header.Set("Accept-Encoding", "gzip")
+	s.requestedAt = time.Now()
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.check(response); err != nil {
+		return nil, err
+	}
+	if response.Header.Get("Content-Encoding") == "gzip" {
+		return gzip.NewReader(response.Body)
+	}
+	return response.Body, nil
+}
+
+// check returns nil if the response is an event stream.
+func (s *stream) check(response *http.Response) error {
+	mediaType, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";")
+	switch code := response.StatusCode; {
+	case code == http.StatusOK && mediaType == "text/event-stream":
+		return nil
+	case code == http.StatusOK:
+		return refusal{fmt.Errorf("the response is %q, not text/event-stream", mediaType)}
+	case code == http.StatusNoContent:
+		return errTopicEnded
+	}
+	var problem struct{ Detail string }                                        // RFC 9457
+	_ = json.NewDecoder(io.LimitReader(response.Body, 4<<10)).Decode(&problem) // otherwise the status must do
+	err := fmt.Errorf("status %d", response.StatusCode)
+	if problem.Detail != "" {
+		err = fmt.Errorf("%w: %q", err, problem.Detail)
+	}
+	if response.StatusCode == http.StatusUnauthorized {
+		err = fmt.Errorf("%w; set FRESHET_TOKEN to a token that may read it", err)
+	}
+	if seconds, _ := strconv.ParseUint(response.Header.Get("Retry-After"), 10, 16); seconds > 0 {
+		s.wait = time.Duration(seconds) * time.Second
+	}
+	mayChange := response.StatusCode >= 500 || response.StatusCode == http.StatusTooManyRequests || response.StatusCode == http.StatusRequestTimeout
+	if !mayChange {
+		return refusal{err}
+	}
+	return err
+}
+
+// readLines feeds the decoder line by line, because it reports neither comments nor blocks with only an id.
+func (s *stream) readLines(text io.Reader, heard func()) error {
+	s.decoder.MaxEvent = maxEvent
+	s.decoder.Reset(s.lastID)
+	s.isInState = isStateID(s.lastID)
+	lines := bufio.NewReaderSize(text, 1<<10)
+	for isLineStart := true; ; {
+		line, err := lines.ReadSlice('\n')
+		if err != nil && err != bufio.ErrBufferFull {
+			return s.explainEnd(err)
+		}
+		if isLineStart && line[0] == ':' {
+			s.comment(line)
+		}
+		isBlockEnd := isLineStart && len(line) == 1
+		isLineStart = err == nil
+		if err := s.decode(line, isBlockEnd); err != nil {
+			return err
+		}
+		heard()
+	}
+}
+
+func (s *stream) decode(line []byte, isBlockEnd bool) (err error) {
+	s.decoder.Feed(line)
+	var e sse.Event
+	for err == nil && s.decoder.Next(&e) {
+		err = s.event(&e)
+	}
+	if isBlockEnd {
+		s.lastID = s.decoder.LastEventID()
+		s.isInState = isStateID(s.lastID)
+	}
+	return cmp.Or(err, s.decoder.Err())
+}
+
+// isStateID reports whether more of a state follows the block with this id.
+func isStateID(id string) bool { return strings.Contains(id, "~state") }
+
+// explainEnd notes the wait that a relay names in the last line of a stream.
+func (s *stream) explainEnd(err error) error {
+	retry, hasRetry := s.decoder.Retry()
+	if hasRetry && retry != s.openRetry {
+		s.wait = retry
+		return errToldToWait
+	}
+	return err
+}
+
+// control has the members of all control events that a viewer reads.
+type control struct {
+	Time, Interval, Retry, In int64 // in milliseconds
+	Behind, Down              []string
+	Log, Status, Reason       string
+	CatchUp                   bool `json:"catch_up"`
+}
+
+func (s *stream) event(e *sse.Event) error {
+	if !e.Control() {
+		s.value(e)
+		return nil
+	}
+	var data control
+	_ = json.Unmarshal(e.Data, &data) // some have no data
+	s.log = cmp.Or(data.Log, s.log)
+	now := time.Now()
+	switch e.Type {
+	case sse.TypeOpen:
+		s.open(&data, now)
+	case sse.TypePulse:
+		s.isDoubted = len(data.Behind)+len(data.Down) > 0
+		s.bound = time.Duration(data.Interval)*time.Millisecond + pulseSlack
+		s.pulse(time.UnixMilli(data.Time), now)
+	case sse.TypeState:
+		s.last = nil
+		if data.CatchUp {
+			s.run.counts.catchUps.Add(1)
+		}
+	case sse.TypeGap:
+		s.last = nil
+		if !s.isInState { // one in a state precedes the viewer
+			s.run.counts.gaps.Add(1)
+		}
+	case sse.TypeSource:
+		s.source(data.Status == "down", now)
+	case sse.TypeMove:
+		s.wait = time.Duration(data.In) * time.Millisecond
+		return errMoved
+	case sse.TypeEnd:
+		return errTopicEnded
+	case sse.TypeAuth:
+		if data.Reason == "expired" {
+			return refusal{errors.New("the token has expired, or there is none: set FRESHET_TOKEN")}
+		}
+	}
+	return nil
+}
+
+func (s *stream) open(data *control, now time.Time) {
+	s.isOpen = true
+	s.openRetry, _ = s.decoder.Retry()
+	s.bound, s.turn = 0, 0
+	if data.Interval > 0 {
+		s.bound = time.Duration(data.Interval)*time.Millisecond + pulseSlack
+		s.turn = max(0, s.openRetry-time.Duration(data.Retry)*time.Millisecond)
+		s.clock.open(s.requestedAt, time.UnixMilli(data.Time), now)
+	}
+	s.update(func(status *status) {
+		if status.isAdmitted {
+			s.run.counts.resumes.Add(1)
+		} else {
+			s.run.counts.admitted.Add(1)
+		}
+		status.isAdmitted, status.relay = true, s.relay.address
+	})
+	s.source(false, now)
+}
+
+// source takes the status of the topic's source. On a stream with pulses, those say when the viewer is fresh again.
+func (s *stream) source(isDown bool, now time.Time) {
+	switch {
+	case isDown:
+		s.isDoubted = true
+		s.update(func(status *status) { status.doubt(now) })
+	case s.bound == 0:
+		s.update(func(status *status) { status.prove(now, forever) })
+	}
+}
+
+// comment takes a line such as ":mjn2f5k0\n", which repeats the last pulse with a new time in base 36.
+func (s *stream) comment(line []byte) {
+	digits := bytes.TrimSpace(line[1:])
+	millis, err := strconv.ParseInt(string(digits), 36, 64)
+	sent := time.UnixMilli(millis)
+	if err == nil && len(digits) == 8 && sent.Sub(s.pulseTime).Abs() < 24*time.Hour {
+		s.pulse(sent, time.Now())
+	}
+}
+
+func (s *stream) pulse(sent, now time.Time) {
+	s.pulseTime = sent
+	until := s.clock.local(sent, now).Add(s.bound)
+	s.update(func(status *status) {
+		if s.isDoubted {
+			status.doubt(now)
+		} else {
+			status.prove(now, until)
+		}
+	})
+}
+
+// value takes an event of the topic. Those of a state are no part of its sequence.
+func (s *stream) value(e *sse.Event) {
+	if s.firstValue == 0 { // only this goroutine writes it
+		s.update(func(status *status) { status.firstValue = max(1, time.Since(status.arrivedAt)) })
+	}
+	if s.isInState || isStateID(e.ID) {
+		return
+	}
+	s.run.counts.deliveries.Add(1)
+	s.last = s.run.ledger.record(s.last, hashEvent(e.ID, e.Data), 1)
+}
+
+var hashSeed = maphash.MakeSeed()
+
+// hashEvent identifies an event. The id alone would not do, since a source may use one again.
+func hashEvent(id string, data []byte) uint64 {
+	return 31*maphash.String(hashSeed, id) + maphash.Bytes(hashSeed, data)
+}
