@@ -313,6 +313,31 @@ tests:
         exp_samples:
           - {labels: '{alertname="FreshetMajorityLost", severity="critical"}', value: 1}
 
+  - name: the alert names a site that is cut off, or the relays that are down
+    interval: 1m
+    input_series:
+      - {series: 'freshet_relay_ready{job="freshet", instance="hub", region="frankfurt"}', values: "1x60"}
+      - {series: 'freshet_cluster_majority_lost{job="freshet", instance="hub", region="frankfurt"}', values: "0x60"}
+      - {series: 'freshet_relay_ready{job="freshet", instance="edge1", region="virginia"}', values: "1x9 0x50"}
+      - {series: 'freshet_relay_ready{job="freshet", instance="edge2", region="virginia"}', values: "1x9 stale"}
+      - {series: 'up{job="freshet", instance="edge2", region="virginia"}', values: "1x9 0x50"}
+      - {series: 'freshet_cluster_majority_lost{job="freshet", instance="edge1", region="virginia"}', values: "1x60"}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FreshetMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: freshet, instance: edge1, region: virginia}
+            exp_annotations:
+              summary: edge1 in virginia is cut off from most relays of freshet that may own topics
+              runbook: runbook.md#freshetmajoritylost
+      - eval_time: 15m
+        alertname: FreshetMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: freshet}
+            exp_annotations:
+              summary: "More than half of the relays of freshet are down or not ready: edge1 edge2"
+              runbook: runbook.md#freshetmajoritylost
+
   - name: all relays die
     interval: 1m
     input_series:

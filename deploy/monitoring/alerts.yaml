@@ -17,14 +17,22 @@ groups:
           summary: "Total outage: no relay of {{ $labels.job }} is up and ready"
           runbook: runbook.md#freshetclusterdown
 
+      # One alert if most relays are down. Otherwise one for each relay that is cut off, with its target's labels.
       - alert: FreshetMajorityLost
         expr: |
-          max by (job) (freshet_cluster_majority_lost) == 1
-            or (avg by (job) (freshet_relay_ready or up{job=~"freshet.*"}) > 0) < 0.5
+          (avg by (job) (freshet_relay_ready or up{job=~"freshet.*"}) > 0) < 0.5
+            or on (job) freshet_cluster_majority_lost == 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "More than half of the relays of {{ $labels.job }} are down, or unreachable from another relay"
+          summary: >-
+            {{ if $labels.instance -}}
+            {{ $labels.instance }}{{ with $labels.region }} in {{ . }}{{ end }} is cut off from most relays of {{ $labels.job }} that may own topics
+            {{- else -}}
+            More than half of the relays of {{ $labels.job }} are down or not ready:
+            {{- range printf "(freshet_relay_ready{job=%q} or up{job=%q}) == 0" $labels.job $labels.job | query | sortByLabel "instance" }}
+            {{ .Labels.instance }}{{ end }}
+            {{- end }}
           runbook: runbook.md#freshetmajoritylost
 
       - alert: FreshetRelayNotReady
