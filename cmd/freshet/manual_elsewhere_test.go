@@ -12,12 +12,14 @@ var testedElsewhere = []struct{ page, test string }{
 	{"docs/examples/README.md", "TestExamples"},
 	{"docs/examples/README.md", "TestSparklineExample"},
 
+	{"docs/guides/big-event.md", "TestRegionsAndBigEvent"},
 	{"docs/guides/cdn.md", "TestCDNPassesTheGuide"},
 
 	{"docs/operations/deployment.md", "TestHandbook"},
 	{"docs/operations/deployment.md", "TestImage"},
 	{"docs/operations/http3.md", "TestSelfSignedPages"},
 	{"docs/operations/kubernetes.md", "TestKubernetesPage"},
+	{"docs/operations/regions.md", "TestRegionsAndBigEvent"},
 	{"docs/operations/tls.md", "TestSelfSignedPages"},
 
 	{"docs/operations/runbook.md", "TestRunbookCommands"},

@@ -137,8 +137,8 @@ func firewall(t *testing.T, name string) string {
 	}
 	sources := map[string]string{
 		"everyone":         "0.0.0.0/0",
-		"the other relays": "10.99.1.2,10.99.2.2,10.99.3.2,10.99.4.2",
-		"Prometheus":       "10.99.1.1,10.99.2.1,10.99.3.1,10.99.4.1",
+		"the other relays": "10.99.1.2,10.99.2.2,10.99.3.2,10.99.4.2,10.99.5.2,10.99.6.2",
+		"Prometheus":       "10.99.1.1,10.99.2.1,10.99.3.1,10.99.4.1,10.99.5.1,10.99.6.1",
 	}
 	rules := "iptables -P INPUT DROP\niptables -A INPUT -i lo -j ACCEPT\n"
 	rules += "iptables -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT\n"

@@ -160,7 +160,7 @@ func newSite(t *testing.T, hosts int) *site {
 		s.on(relay, common+firewall(t, "three-relays.md"))
 	}
 	s.ownEtc()
-	s.here(common + `for i in 1 2 3 4; do echo "10.99.$i.2 relay$i"; done >> /etc/hosts`)
+	s.here(common + `for i in 1 2 3 4 5 6; do echo "10.99.$i.2 relay$i"; done >> /etc/hosts`)
 	return s
 }
 

@@ -1,9 +1,10 @@
 # /etc/freshet/freshet.yaml of an edge: a relay near the viewers, one of two or more in its region. It never owns a topic.
 # It holds the cluster key, so it can publish to and erase any topic: in a less trusted place, run a mirror.
-# docs/operations/regions.md describes the topology.
+# docs/operations/regions.md describes the topology, and how one file can serve all relays.
 listen:
   public: ":443"                       # TCP and UDP
   plain: off
+  health: true                         # serve /readyz on port 443, for health checks
 tls:
   cert: /etc/freshet/tls/fullchain.pem # the same in all regions: viewers may connect to any
   key: /etc/freshet/tls/privkey.pem
@@ -11,7 +12,11 @@ tls:
 cluster:
   region: ${REGION}                    # virginia, singapore
   role: edge
-  join: [hub1.example.com, hub2.example.com]
+  join: [hub1.example.com, hub2.example.com, hub3.example.com]
   advertise: ${PUBLIC_ADDRESS}         # must be reachable from all regions
+
+topics:                                # the same at hubs and edges, or an edge's state becomes partial
+  keys: 5000                           # more than your feed has
+  bytes: 8MiB                          # for each topic; at least twice the size of all its values
 
 drain_delay: 5s                        # time for health checks to notice a shutdown

@@ -1,8 +1,9 @@
-# /etc/freshet/freshet.yaml of a hub: a relay in the region of the origin, one of two or more. It owns topics, and also serves viewers.
-# docs/operations/regions.md describes the topology.
+# /etc/freshet/freshet.yaml of a hub: a relay in the region of the origin, one of three. It owns topics, and also serves viewers.
+# Add your feeds here. docs/operations/regions.md describes the topology, and how one file can serve all relays.
 listen:
   public: ":443"                       # TCP and UDP
   plain: off
+  health: true                         # serve /readyz on port 443, for health checks
 tls:
   cert: /etc/freshet/tls/fullchain.pem # the same in all regions: viewers may connect to any
   key: /etc/freshet/tls/privkey.pem
@@ -10,11 +11,15 @@ tls:
 cluster:
   region: frankfurt
   role: hub
-  join: [hub1.example.com, hub2.example.com]
-  expect: 2                            # a starting hub waits for one other relay
+  join: [hub1.example.com, hub2.example.com, hub3.example.com]
+  expect: 2                            # a majority of the hubs, however many edges there are
   advertise: ${PUBLIC_ADDRESS}         # must be reachable from all regions
 
 history:
   dir: /var/lib/freshet                # topics survive a restart of all hubs
+
+topics:                                # the same at hubs and edges, or an edge's state becomes partial
+  keys: 5000                           # more than your feed has
+  bytes: 8MiB                          # for each topic; at least twice the size of all its values
 
 drain_delay: 5s                        # time for health checks to notice a shutdown

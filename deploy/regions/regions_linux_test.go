@@ -22,7 +22,7 @@ const between = 80 * time.Millisecond // two regions, one way
 
 // Events published in one region reach viewers in the two others after one way, whichever hub takes them, and go on after a region was cut off.
 func TestThreeRegions(t *testing.T) {
-	w := newWorld(t, 3, 2, between)
+	w := newWorld(t, 3, 3, between)
 	key, err := exec.Command(stage.Program(t, "freshet"), "key").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -31,8 +31,8 @@ func TestThreeRegions(t *testing.T) {
 	start := func(region, host int, file string) {
 		t.Helper()
 		address := fmt.Sprintf("10.99.%d.%d", region, host)
-		conf := stage.Adapt(t, file, "hub1.example.com", "10.99.1.1", "hub2.example.com", "10.99.1.2", `":443"`, address+":443",
-			"/etc/freshet/tls/fullchain.pem", pem, "/etc/freshet/tls/privkey.pem", pem)
+		conf := stage.Adapt(t, file, "hub1.example.com", "10.99.1.1", "hub2.example.com", "10.99.1.2", "hub3.example.com", "10.99.1.3",
+			`":443"`, address+":443", "/etc/freshet/tls/fullchain.pem", pem, "/etc/freshet/tls/privkey.pem", pem)
 		if file == "hub.yaml" {
 			conf = stage.Adapt(t, conf, "/var/lib/freshet", t.TempDir())
 		}
@@ -54,6 +54,7 @@ func TestThreeRegions(t *testing.T) {
 	start(2, 1, "edge.yaml") // first, because a hub waits for another relay
 	start(1, 1, "hub.yaml")
 	start(1, 2, "hub.yaml")
+	start(1, 3, "hub.yaml")
 	start(3, 1, "edge.yaml")
 
 	type arrival struct {
@@ -88,7 +89,7 @@ func TestThreeRegions(t *testing.T) {
 	publish := func() (sent time.Time) {
 		t.Helper()
 		published++
-		request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, fmt.Sprintf("https://10.99.1.%d/events/scores", 1+published%2), strings.NewReader(fmt.Sprint(published)))
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, fmt.Sprintf("https://10.99.1.%d/events/scores", 1+published%3), strings.NewReader(fmt.Sprint(published)))
 		request.Header.Set("Authorization", "Bearer secret")
 		sent = time.Now()
 		response, err := publisher.Do(request)

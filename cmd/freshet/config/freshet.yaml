@@ -172,8 +172,8 @@ cluster:                      # relays that share all topics; off until name, go
   name: ""                    # this relay's unique name; "": the host name
   label: ""                   # the cluster's name; relays with another label are ignored
   gossip: ""                  # IP:PORT for membership, UDP and TCP; an empty IP means all. "": port
-                              # 7946 on 127.0.0.1 without a key, else on the private address, or on all
-                              # addresses if advertise is set
+                              # 7946 on 127.0.0.1 without a key, else on the own address that join names
+                              # or the private one, or on all addresses if advertise is set
   links: ""                   # HOST:PORT for replication, TCP; "": port 7947 on the gossip address
   advertise: ""               # gossip HOST or HOST:PORT as other relays reach it, behind NAT or in a
                               # container; links use the same HOST. "": the listen address
