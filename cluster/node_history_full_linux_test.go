@@ -47,7 +47,8 @@ func smallDisk(t *testing.T, size int) (folder string) {
 	return ""
 }
 
-// A burst fills the disk, or another program does. The history is written again, with its quiet topics.
+// A burst fills the disk, and the history frees it. If another program fills it, the history keeps the
+// files that topics need, and is written again once there is room.
 func TestFullDiskIsFreed(t *testing.T) {
 	const memory = 2 << 20
 	disk := smallDisk(t, 4*memory)
@@ -82,7 +83,16 @@ func TestFullDiskIsFreed(t *testing.T) {
 				if err := os.WriteFile(filepath.Join(folder, "other"), make([]byte, 4*memory), 0o600); !isDiskFull(err) {
 					t.Fatalf("the disk is not full: %v", err)
 				}
+				oldest, _ := filepath.Glob(filepath.Join(folder, "0*"))
 				publish(1)
+				time.Sleep(10 * time.Second)
+				if len(oldest) < 2 {
+					t.Fatalf("want several files, of which the oldest has the quiet topic; got %q", oldest)
+				}
+				if _, err := os.Stat(oldest[0]); err != nil {
+					t.Errorf("the quiet topic's only copy is gone: %v", err)
+				}
+				must(t, os.Remove(filepath.Join(folder, "other")))
 			}
 			time.Sleep(10 * time.Second)
 			log.want(t, "the history cannot be written", 1)

@@ -11,8 +11,8 @@
 // records: then the files stay within a small multiple of the topics' size. Encoding the largest topic can delay a commit that waits,
 // since a topic is rewritten in one piece.
 //
-// A full disk prevents that rewriting, so package cluster then deletes first ([Journal.DeleteOldest]). Files that topics still need go
-// only if the history is at least twice the size of the topics in memory, from which they are written again at once.
+// A full disk prevents that rewriting, and the sync that deletes files. [Journal.DeleteOldest] then deletes those that no topic needs.
+// The others stay until somebody makes room.
 //
 // Damage costs only the records that it hits (frame.go), and [Journal.Load] reports whose they were. Unless another relay has a copy,
 // package agree then puts gaps into the logs:

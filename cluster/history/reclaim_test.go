@@ -2,6 +2,7 @@ package history
 
 import (
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -19,12 +20,9 @@ func TestDeleteOldest(t *testing.T) {
 		}
 	}
 	put(record("busy", Whole, fillsAFile), record("quiet", Whole, "1"), record("busy", Whole, fillsAFile), record("busy", Whole, "2"))
-	for _, want := range []struct {
-		files int
-		lost  []string
-	}{{2, nil}, {2, []string{"quiet"}}, {2, nil}} {
-		if lost := j.DeleteOldest(); !slices.Equal(lost, want.lost) || len(j.files) != want.files {
-			t.Fatalf("%d files are left and %q lost, want %+v", len(j.files), lost, want)
+	for range 2 { // the second file has the only copy of a topic
+		if lost := j.DeleteOldest(); len(lost) > 0 || len(j.files) != 2 || j.files[0].missing {
+			t.Fatalf("%d files are left and %q lost, want 2 and no loss", len(j.files), lost)
 		}
 	}
 	write(t, j, record("quiet", Whole, "1"))
@@ -39,8 +37,8 @@ func TestDeleteOldest(t *testing.T) {
 	}
 }
 
-// The process dies before it has rewritten the topics of the deleted files.
-func TestCrashAfterDeleteOldestIsReported(t *testing.T) {
+// Release 0.6.0 deleted data files that topics needed, and could die before it had rewritten those.
+func TestDeletedDataFilesAreReported(t *testing.T) {
 	folder := t.TempDir()
 	j, _, _ := open(t, folder)
 	fillsAFile := strings.Repeat("x", minFileSize)
@@ -48,9 +46,11 @@ func TestCrashAfterDeleteOldestIsReported(t *testing.T) {
 		write(t, j, record(topic, Whole, "1"), record("busy", Whole, fillsAFile))
 	}
 	write(t, j, record("busy", Whole, "2"))
-	lost := slices.Concat(j.DeleteOldest(), j.DeleteOldest())
-	if size := j.Size(); !slices.Equal(lost, []string{"first", "second"}) || size >= minFileSize {
-		t.Fatalf("%q are lost and %d bytes left, want both quiet topics and a small file", lost, size)
+	lost := []string{"first", "second"}
+	for _, f := range j.files[:2] {
+		if err := os.Remove(f.path); err != nil {
+			t.Fatal(err)
+		}
 	}
 	j.Close()
 	report, err := Verify(folder, func(ExtendedRecord) error { return nil })
