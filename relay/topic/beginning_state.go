@@ -10,7 +10,13 @@ const (
 )
 
 // skipToState moves the beginning to the head, with the state, if the client would rather have that.
+//
+// A topic with an archive is always replayed. Its log may have begun in the middle of the archive, after a
+// restart, and nothing records that. A client that has read across the restart has keys that the state lacks.
 func (p *Pending) skipToState() {
+	if archive := p.topic.set.config.Archive; archive != nil && archive.Has(p.topic.name) {
+		return
+	}
 	b := p.beginning.Load()
 	if b.catchup != nil || b.log != p.topic.log.Load() {
 		return

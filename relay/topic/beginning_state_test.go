@@ -236,3 +236,30 @@ func TestTheStateAtTheEndOfPartialIsCompressed(t *testing.T) {
 		})
 	}
 }
+
+// The relay has restarted without its log, so only the archive and the client have the quiet key.
+func TestCatchUpLeavesATopicWithAnArchiveToItsReplay(t *testing.T) {
+	for name, seen := range map[string]int{"from before the restart": 1, "from after it": 3} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				archive := &testArchive{most: 1000}
+				s, _ := newPulsingSet(t)
+				s.config.Archive = archive
+				for n := 1; n <= 200; n++ {
+					e := sse.Event{ID: fmt.Sprint("x", n), Key: "quiet", Data: []byte("1")}
+					if n > 2 {
+						e.Key = "busy"
+						mustPublish(t, s, "q", e)
+					}
+					archive.events = append(archive.events, e)
+				}
+				v := view(t, s, catchUpAfter(fmt.Sprint("x", seen)))
+				v.read()
+				events := bytes.Count(v.text(), []byte("\nkey: "))
+				if events != 200-seen || bytes.Contains(v.text(), []byte(sse.TypeState)) {
+					t.Errorf("want %d events and no state, got %d in %.300s", 200-seen, events, v.text())
+				}
+			})
+		})
+	}
+}

@@ -170,7 +170,7 @@ func (p *Pending) lacks(n need) bool {
 
 // lacksEarlier reports whether the client asks for events that may be older than the log.
 func (p *Pending) lacksEarlier() bool {
-	if p.from.State || p.beginning.Load().skipsToState { // the ids of an archive's events cannot say that a state is owed
+	if p.from.State { // the ids of an archive's events cannot say that a state is owed
 		return false
 	}
 	b, archive := p.beginning.Load(), p.topic.set.config.Archive
