@@ -41,10 +41,10 @@ func sealPresence(presence []byte) []byte {
 }
 
 // writePresence stores the presence if it has changed. A failure loses no event, and the next call
-// tries again.
+// tries again. A single relay stores it too, since it may be restarted as a member of a cluster.
 func (w *historyWriter) writePresence() {
 	n := w.node
-	if n.Alone || w.journal == nil {
+	if w.journal == nil {
 		return
 	}
 	n.relayMu.Lock()

@@ -63,3 +63,32 @@ func TestPresenceFile(t *testing.T) {
 		}
 	}
 }
+
+// A time without events is no absence.
+func TestQuietSingleRelayBecomesAClusterWithoutAMark(t *testing.T) {
+	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+		folder := t.TempDir()
+		endsSoon := func(n *Node) { n.Ended = 20 * time.Second }
+		single := (&testCluster{t: t}).add("", keyedHistory(folder), endsSoon, func(n *Node) { n.Alone = true })
+		commitPage(t, single, "quiet", "a")
+		time.Sleep(time.Minute)
+		single.stop()
+		entries, err := os.ReadDir(folder)
+		must(t, err)
+		for _, entry := range entries { // files get the real time, and not the virtual one
+			lastWrite := time.Now().Add(-time.Minute)
+			must(t, os.Chtimes(filepath.Join(folder, entry.Name()), lastWrite, lastWrite))
+		}
+
+		inCluster := func(n *Node) { n.Alone = false }
+		c.add("r1", keyedHistory(folder), endsSoon, inCluster)
+		c.add("r2", keyedHistory(t.TempDir()), endsSoon, inCluster)
+		for _, r := range c.relays {
+			r.waitMembers(t, 2)
+		}
+		time.Sleep(10 * time.Second)
+		for _, r := range c.relays {
+			wantLog(t, r, "quiet", "a keys=1")
+		}
+	})
+}
