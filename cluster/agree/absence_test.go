@@ -21,6 +21,7 @@ type outage struct {
 	*scenario
 	presences map[string][]byte
 	earlier   string // relays that do not say what they have forgotten
+	expect    int    // Config.Expect
 }
 
 func newOutage(t *testing.T, names string) *outage {
@@ -58,6 +59,7 @@ func (o *outage) boot(names string) {
 	for _, name := range strings.Split(names, "") {
 		o.ticket++
 		r := New(Config{Name: name, Nonce: uint32(o.ticket), History: true, Rules: &ringbuf.Rules{Default: o.rule}, ForgetKeys: 30 * 24 * time.Hour})
+		r.cfg.Expect = o.expect
 		r.SetGapEvent(func(log string, _ Position) []byte { return ringbuf.Gap{Topic: log, Reason: ringbuf.GapUnknown}.Body() })
 		for _, pages := range o.disks[name] {
 			for _, p := range pages {
@@ -235,6 +237,29 @@ func TestAnAbsenceBringsNoNeedlessMark(t *testing.T) {
 		o.rejoin("b")
 		o.skip(2 * time.Hour)
 		o.halt("a")
+		o.rejoin("a")
+		o.wantEverywhere("k=monday")
+	})
+}
+
+// After a weekend, a relay meets one with a new disk first. Only the third remembers as far back.
+func TestANewDiskAtAColdStartBringsNoMark(t *testing.T) {
+	inEachPlace(t, "the new disk starts first", func(o *outage) {
+		o.halt("abc")
+		o.skip(fiveDays)
+		o.wipe("b")
+		o.expect = 3
+		o.boot("bc")
+		starting := membersOf("bc")
+		for i := range starting {
+			starting[i].State = Joining
+		}
+		for name, other := range map[string]string{"b": "c", "c": "b"} {
+			o.side[name] = "bc"
+			o.relays[name].View(o.now, starting)
+			o.relays[name].LinkUp(o.now, other)
+		}
+		o.pass(time.Minute)
 		o.rejoin("a")
 		o.wantEverywhere("k=monday")
 	})

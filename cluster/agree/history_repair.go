@@ -7,10 +7,11 @@ import (
 
 // A damaged log (history_loss.go) can be repaired until it has an owner. Then its gaps are final.
 
-// awaitsRepair reports whether a damaged log waits for more relays, which may have an intact copy.
+// awaitsRepair reports whether a damaged log waits for more relays, which may have an intact copy. So
+// does a log in doubt (absence.go), since they may remember the time of the absence.
 // The wait ends once any reachable relay is ready, so that it never blocks a running cluster.
 func (r *Relay) awaitsRepair(t *topic) bool {
-	isRepairable := t.damage != nil && !isInternal(t.name)
+	isRepairable := t.damage != nil && !isInternal(t.name) || r.inDoubt(t)
 	return isRepairable && r.mostReached < r.cfg.Expect && r.isColdStart()
 }
 
