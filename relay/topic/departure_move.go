@@ -66,6 +66,9 @@ func rankWith(rank uint8, manner move.Manner) uint8 {
 func (s *Set) beginMoves(subscribers int, most time.Duration) {
 	spread := move.Spread(s.config.LeastRetry, int64(subscribers))
 	window := min(most, departureWindow(subscribers, most)+spread)
+	if s.logs.isSingle && !s.hasHandedOver() { // clients have nowhere to move, and publishers wait for the restart
+		window = departureWindow(subscribers, most)
+	}
 	s.moves.plan.Store(&movePlan{period: max(window, spread), window: window})
 	s.background.Go(func() { s.moves.runOver(window, s.wakeDespiteCoalescing, s.running.Done()) })
 }

@@ -51,6 +51,29 @@ func TestAStreamThatMovesIsServedUntilItsTurn(t *testing.T) {
 	})
 }
 
+func TestASingleRelayKeepsStreamsOnlyForASuccessor(t *testing.T) {
+	for _, hasSuccessor := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s, _ := newPulsingSet(t)
+			s.logs.isSingle = true
+			v := view(t, s, Request{Move: move.InTurn}, "q")
+			subscriberOf(v.body).rank = rankWith(ranks/2, move.InTurn)
+			if hasSuccessor {
+				s.HandOver(1)
+			}
+			s.Drain(1, time.Minute)
+			synctest.Wait()
+			v.read()
+			if v.ended == hasSuccessor {
+				t.Fatalf("with a successor: %v; the stream has ended at once: %v", hasSuccessor, v.ended)
+			}
+			if !hasSuccessor && delayOf(t, v.wire) < 900*time.Millisecond {
+				t.Errorf("the delay is %v, want half of retry, so that the crowd is still spread", delayOf(t, v.wire))
+			}
+		})
+	}
+}
+
 func subscriberOf(body push.Body) *Subscriber {
 	switch s := body.(type) {
 	case *Stream:

@@ -37,6 +37,7 @@ type optionalLogs struct {
 	owners   ownedLogs
 	voucher  vouchingLogs
 	isMirror bool
+	isSingle bool // the relay is neither a mirror nor a member of a cluster
 }
 
 type ownedLogs interface {
@@ -56,6 +57,9 @@ func optionalsOf(logs Logs) (o optionalLogs) {
 	o.voucher, _ = logs.(vouchingLogs)
 	if mirror, ok := logs.(interface{ ReadOnly() bool }); ok {
 		o.isMirror = mirror.ReadOnly()
+	}
+	if relay, ok := logs.(interface{ IsSingle() bool }); ok {
+		o.isSingle = relay.IsSingle()
 	}
 	return o
 }

@@ -96,6 +96,9 @@ func (m *membership) ready() error {
 	return cmp.Or(m.Ready(), m.CheckServing())
 }
 
+// IsSingle tells a drain that no other relay can take this one's subscribers.
+func (m *membership) IsSingle() bool { return m.Alone }
+
 // leave announces that this relay leaves, and moves its topics to other relays. After a timeout, the others take over
 // the rest.
 func (m *membership) leave(ctx context.Context) {
