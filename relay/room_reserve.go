@@ -9,6 +9,7 @@ import (
 	"freshet/relay/clients"
 	"freshet/relay/internal/clientnet"
 	"freshet/relay/internal/reserve"
+	"freshet/relay/internal/websocket"
 )
 
 // roleOf judges a request that has found the relay full. It asks no key server and no application.
@@ -21,6 +22,7 @@ func (r *Relay) roleOf(req *http.Request) reserve.Role {
 		}
 		return reserve.Viewer
 	}
+	req = withSocketToken(req)
 	query := req.URL.Query()
 	who := r.publisherOf(req, query)
 	hasToken := req.Header.Get("Authorization") != ""
@@ -40,6 +42,20 @@ func (r *Relay) roleOf(req *http.Request) reserve.Role {
 		return reserve.Visitor // it learns what is wrong with its token
 	}
 	return reserve.Viewer
+}
+
+// withSocketToken returns req with the token of its WebSocket subprotocol in Authorization, if it has one.
+func withSocketToken(req *http.Request) *http.Request {
+	if !websocket.Requested(req) {
+		return req
+	}
+	handshake, err := websocket.ParseHandshake(req)
+	if err != nil || handshake.Token == "" {
+		return req
+	}
+	req = req.Clone(req.Context())
+	req.Header.Set("Authorization", "Bearer "+handshake.Token)
+	return req
 }
 
 func (r *Relay) mayPublishAnywhere(who publisher) bool {

@@ -115,6 +115,23 @@ func TestFullRelayTakesEvents(t *testing.T) {
 	}
 }
 
+func TestFullRelayTakesEventsOverWebSocket(t *testing.T) {
+	s := serveRelay(t, guardedConfig(1))
+	url := "ws://" + s.plain + "/events/score"
+	watcher := dialSocket(t, url).want("open")
+	for _, protocol := range []string{"freshet", "bearer.wrong"} {
+		if got := dialSocket(t, url, "Sec-WebSocket-Protocol", protocol).status; got != http.StatusServiceUnavailable {
+			t.Errorf("%s got %d, want 503", protocol, got)
+		}
+	}
+	sender := dialSocket(t, url, "Sec-WebSocket-Protocol", "bearer.a-publisher-token")
+	if sender.status != http.StatusSwitchingProtocols {
+		t.Fatalf("the publisher got %d", sender.status)
+	}
+	sender.send(`{"publish":{"topic":"score","data":"1:0"}}`)
+	watcher.want("1:0")
+}
+
 func TestFullRelayClosesStrangers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("depends on real time")
