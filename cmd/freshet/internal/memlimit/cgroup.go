@@ -26,21 +26,17 @@ func ofGroups(root fs.FS) int64 {
 		// See cgroups(7): "0::/system.slice/freshet.service", or with version 1 "9:memory:/docker/4f1c".
 		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
 		controllers, group, _ := strings.Cut(line, ":")
-		mount, file := "sys/fs/cgroup", "memory.max"
+		mount, limitOf := "sys/fs/cgroup", ofGroup
 		switch controllers {
 		case "":
 		case "memory":
-			mount, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
+			mount, limitOf = "sys/fs/cgroup/memory", ofVersion1Group
 		default:
 			continue
 		}
 		// In a container, this path can be the one outside the container, while the group itself is the root.
 		for at := path.Join("/", group); ; at = path.Dir(at) {
-			if text, err := fs.ReadFile(root, path.Join(mount, at, file)); err == nil {
-				if bytes, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil { // otherwise it is "max": no limit
-					limit = min(limit, bytes)
-				}
-			}
+			limit = min(limit, limitOf(root, path.Join(mount, at)))
 			if at == "/" {
 				break
 			}
@@ -50,4 +46,30 @@ func ofGroups(root fs.FS) int64 {
 		return None
 	}
 	return limit
+}
+
+// ofGroup returns the lower of a group's limits. Above memory.high, which is systemd's MemoryHigh=, the
+// kernel throttles the process.
+func ofGroup(root fs.FS, dir string) int64 {
+	return min(readLimit(root, dir, "memory.max", ""), readLimit(root, dir, "memory.high", ""))
+}
+
+// ofVersion1Group is ofGroup for version 1. Only memory.stat shows the limit of a parent that is outside
+// the container, such as a task of Amazon ECS.
+func ofVersion1Group(root fs.FS, dir string) int64 {
+	own := readLimit(root, dir, "memory.limit_in_bytes", "")
+	return min(own, readLimit(root, dir, "memory.stat", "hierarchical_memory_limit "))
+}
+
+// readLimit returns the number after prefix in a line of a file. Without one, as for "max", it returns None.
+func readLimit(root fs.FS, dir, file, prefix string) int64 {
+	text, _ := fs.ReadFile(root, path.Join(dir, file)) // a missing file sets no limit
+	for line := range strings.Lines(string(text)) {
+		number, hasPrefix := strings.CutPrefix(line, prefix)
+		bytes, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
+		if hasPrefix && err == nil {
+			return bytes
+		}
+	}
+	return None
 }
