@@ -9,14 +9,38 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // Cores returns the seconds of processor time per second. GOMAXPROCS alone overstates them in a
 // small container: Go rounds a quota up, and to at least two.
-func Cores() float64 { return min(float64(runtime.GOMAXPROCS(0)), quotaAtStart()) }
+func Cores() float64 { return min(float64(runtime.GOMAXPROCS(0)), ownQuota.current()) }
 
-var quotaAtStart = sync.OnceValue(func() float64 { return quota(os.DirFS("/")) })
+var ownQuota = quotaCache{root: os.DirFS("/")}
+
+// quotaLasts is how long a quota is used before it is read again. A running container can be resized.
+const quotaLasts = 5 * time.Second
+
+// A quotaCache spares most callers the reading of files.
+type quotaCache struct {
+	root fs.FS
+	last atomic.Pointer[reading] // nil = none yet
+}
+
+type reading struct {
+	cores float64
+	at    time.Time
+}
+
+func (c *quotaCache) current() float64 {
+	last := c.last.Load()
+	if last == nil || time.Since(last.at).Abs() >= quotaLasts {
+		last = &reading{quota(c.root), time.Now()}
+		c.last.Store(last)
+	}
+	return last.cores
+}
 
 // quota returns the lowest quota of the process's control groups in cores, or infinity.
 func quota(root fs.FS) float64 {

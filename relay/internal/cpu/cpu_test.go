@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
+	"time"
 )
 
 func TestQuota(t *testing.T) {
@@ -38,6 +40,20 @@ func TestQuota(t *testing.T) {
 			t.Errorf("%s: %v cores, want %v", name, got, c.want)
 		}
 	}
+}
+
+func TestQuotaFollowsAResize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := &fstest.MapFile{Data: []byte("50000 100000\n")}
+		cache := quotaCache{root: fstest.MapFS{"proc/self/cgroup": {Data: []byte("0::/\n")}, "sys/fs/cgroup/cpu.max": limit}}
+		before := cache.current()
+		limit.Data = []byte("400000 100000\n")
+		cached := cache.current()
+		time.Sleep(quotaLasts)
+		if after := cache.current(); before != 0.5 || cached != 0.5 || after != 4 {
+			t.Errorf("%v, %v and %v cores, want 0.5 twice and then 4", before, cached, after)
+		}
+	})
 }
 
 func FuzzParseQuota(f *testing.F) {
