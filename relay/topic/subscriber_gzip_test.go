@@ -187,7 +187,7 @@ func TestGzipMemoryComesBack(t *testing.T) {
 }
 
 // A replay was compressed before, or is sent as it is: event loops call Next, and compress only new events.
-func TestGzipNextNeverCompresses(t *testing.T) {
+func TestGzipNextCompressesNoReplay(t *testing.T) {
 	r := newTestSet(t, Config{})
 	publishNumbers(t, r, "t", 1, 3000)
 	s := joinGzip(t, r, "t", Start{From: FromOldest})
@@ -204,9 +204,9 @@ func TestGzipNextNeverCompresses(t *testing.T) {
 	s.Close(nil)
 }
 
-// A subscriber with gzip takes only its checksum more than one without.
+// There is one for each viewer, so it must stay in the allocator's size class of 64 bytes.
 func TestGzipSubscriberIsSmall(t *testing.T) {
-	const class = unsafe.Sizeof(Subscriber{}) + unsafe.Sizeof(ringbuf.Sum{})
+	const class = 64
 	if size := unsafe.Sizeof(gzipSubscriber{}); size > class {
 		t.Errorf("a gzipSubscriber has %d bytes, more than %d", size, class)
 	}
