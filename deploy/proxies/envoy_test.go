@@ -41,6 +41,9 @@ func TestEnvoy(t *testing.T) {
 	if err := manager.ValidateAll(); err != nil { // the rules of conf do not reach into a typed_config
 		t.Error(err)
 	}
+	if manager.GetHttp2ProtocolOptions().GetAllowConnect() {
+		t.Error("it offers WebSockets over HTTP/2, so a page cannot leave a silent connection")
+	}
 
 	relays := conf.StaticResources.Clusters[0]
 	wantHealthChecks(t, relays)
