@@ -25,6 +25,11 @@ export class Backoff {
     this.#random = random;
   }
 
+  /** What a crowd adds to the relay's delay, which is otherwise at most twice the shortest. */
+  get crowdSpread() {
+    return Math.max(this.#retry - 2 * (this.#least || DEFAULT_RETRY), 0);
+  }
+
   /** @param {number} retry that the server asks for */
   tell(retry) {
     this.#retry = retry;

@@ -7,7 +7,7 @@ import { joinKeys } from "./keys.js";
 import { Login } from "./login.js";
 import { Policy } from "./policy.js";
 import { millisecondsOf } from "./segments.js";
-import { canStream, openSSE } from "./sse.js";
+import { canStream, openSSE, probe } from "./sse.js";
 import { urlOf } from "./subscription.js";
 import { openWebSocket } from "./websocket.js";
 
@@ -46,6 +46,8 @@ export class Connection {
   #ages;
   /** @type {Link | undefined} */
   #link;
+  /** @type {Link | undefined} the SSE stream that is to replace a detour's link */
+  #successor;
   /** Whether the link's request has let the relay send the state in place of missed events. */
   #mayCatchUp = false;
   /** Whether a WebSocket is known to count the same cookies as fetch. */
@@ -73,6 +75,8 @@ export class Connection {
       connect: (segment, isNext, isDetour) => this.#connect(segment, isNext, isDetour),
       probe: () => this.#probe(),
       mayDetour: () => this.#mayDetour(),
+      tryReturn: () => this.#tryReturn(),
+      cancelReturn: () => this.#cancelReturn(),
       proofLeft: () => replica.proof.lease.left,
       disconnect: () => this.#disconnect(),
       logIn: (occasion) => this.#logIn(occasion),
@@ -96,6 +100,7 @@ export class Connection {
    */
   updateKeys(wasFiltered) {
     const { keys = [], added } = this.#replica;
+    if (this.#successor) this.policy.toSSE.failed(); // it has the old keys
     this.#replica.expectAdded();
     const getsValues = !this.#replica.giveUpAdded() && (wasFiltered || !added.length);
     if (this.policy.isOpen && this.#link?.setKeys && getsValues) this.#link.setKeys(keys);
@@ -125,32 +130,26 @@ export class Connection {
    * @param {boolean} isDetour
    */
   #connect(segment, isNext, isDetour) {
-    const { id, keys, added, topics, log, partial, wantsPulses } = this.#replica;
-    const { relay, withCredentials, delta, from } = this.#subscription;
-    const bases = delta ? topics.map(() => new Map()) : undefined;
+    const { id, added } = this.#replica;
+    const bases = this.#newBases();
     this.#replica.expectAdded();
     this.#replica.doubtAdded();
     const isUnique = this.#ages.requested(millisecondsOf(segment), isNext);
-    const resumesWithPulses = wantsPulses && !!id;
-    const resumesState = from === "state" && !!id && !added.length;
+    const resumesState = this.#subscription.from === "state" && !!id && !added.length;
     this.#mayCatchUp = resumesState && !segment && !this.#owner.needsEvents();
     const parameters = {
-      segment,
-      last_event_id: id,
-      added: joinKeys(added),
-      pulse: wantsPulses,
-      log: resumesWithPulses && !isNext && log,
-      partial: resumesWithPulses && partial,
       catch_up: this.#mayCatchUp && "state",
       move: !segment,
-      same_origin: isDetour && isOwnOrigin(relay), // behind a proxy the relay may not see that
+      same_origin: isDetour && isOwnOrigin(this.#subscription.relay), // behind a proxy the relay may not see that
       fresh: isUnique && Math.random().toString(36).slice(2),
     };
     try {
-      const url = urlOf(this.#subscription, keys, parameters);
       const open = isDetour ? openWebSocket : this.#transport;
+      const request = this.#request(parameters, segment, isNext);
+      // Chromium gives up a dead connection 10 s after a new request on it, and so in time for the return.
+      if (isDetour) probe(request).catch(() => {});
       this.#link = open(
-        { url, token: this.login.token, withCredentials, isDetour },
+        { ...request, isDetour },
         {
           receive: (blocks, headers) => this.#receive(blocks, bases, headers),
           end: (outcome) => this.#end(outcome, id),
@@ -164,7 +163,70 @@ export class Connection {
     }
   }
 
+  /**
+   * Returns the request for a stream from the replica's place.
+   * @param {Record<string, string | boolean>} more parameters
+   * @param {string} [segment]
+   * @param {boolean} [isNext]
+   */
+  #request(more, segment, isNext) {
+    const { id, keys, added, log, partial, wantsPulses } = this.#replica;
+    const resumesWithPulses = wantsPulses && !!id;
+    const parameters = {
+      segment,
+      last_event_id: id,
+      added: joinKeys(added),
+      pulse: wantsPulses,
+      log: resumesWithPulses && !isNext && log,
+      partial: resumesWithPulses && partial,
+      ...more,
+    };
+    const url = urlOf(this.#subscription, keys, parameters);
+    return { url, token: this.login.token, withCredentials: this.#subscription.withCredentials };
+  }
+
+  #newBases() {
+    return this.#subscription.delta ? this.#replica.topics.map(() => new Map()) : undefined;
+  }
+
+  /**
+   * Opens an SSE stream, and holds its blocks back until they include the id that the WebSocket has
+   * reached meanwhile. What follows that id is what a resume would bring.
+   */
+  #tryReturn() {
+    const { toSSE } = this.policy;
+    const { id, added } = this.#replica;
+    if (added.length) return toSSE.failed(); // both streams would send their values
+    const bases = this.#newBases();
+    /** @type {Block[]} */
+    const held = [];
+    const link = openSSE(this.#request({ move: true }), {
+      receive: (blocks, headers) => {
+        if (this.#link === link) return this.#receive(blocks, bases, headers);
+        for (const block of blocks) held.push(block);
+        if (blocks.some(isOpening)) toSSE.opened();
+        const place = this.#replica.id;
+        const seen = held.findIndex((block) => (place === id ? isOpening(block) : block.id === place)) + 1;
+        if (!seen) return;
+        this.#successor = undefined;
+        this.#disconnect();
+        this.#link = link;
+        this.policy.returned();
+        this.#receive(held.splice(0), bases, headers, seen);
+      },
+      end: (outcome) => (this.#link === link ? this.#end(outcome, id) : toSSE.failed()),
+    });
+    this.#successor = link;
+  }
+
+  #cancelReturn() {
+    clearTimeout(this.#timers.get("return"));
+    this.#successor?.close();
+    this.#successor = undefined;
+  }
+
   #disconnect() {
+    this.#cancelReturn();
     this.#link?.close();
     this.#link = undefined;
   }
@@ -173,8 +235,9 @@ export class Connection {
    * @param {Block[]} blocks
    * @param {Map<string, string>[] | undefined} bases of deltas, for each topic
    * @param {StreamHeaders} [headers]
+   * @param {number} [seen] how many of the blocks the replica has from another stream; their pulses still count
    */
-  #receive(blocks, bases, headers) {
+  #receive(blocks, bases, headers, seen = 0) {
     const link = this.#link;
     const isCurrent = () => this.#link === link;
     /** @type {Outcome | undefined} */
@@ -188,7 +251,8 @@ export class Connection {
       if (failure) break;
       count++;
     }
-    if (count) this.#owner.receive(blocks.slice(0, count), isCurrent);
+    const news = blocks.slice(0, count).filter((block, i) => i >= seen || block.lease);
+    if (news.length) this.#owner.receive(news, isCurrent);
     if (!isCurrent()) return;
     if (failure) return this.#end(failure, this.#replica.id);
     const checksOffset = this.#ages.needsRoundTrip && !isInSnapshot(this.#replica.id ?? ""); // that would start again
@@ -207,7 +271,7 @@ export class Connection {
       return { kind: "failed", reason: "a delta has another base" }; // after a resume its key comes whole
     }
     if (block.retry) this.policy.told(block.retry);
-    if (block.event === "freshet.open") this.#opened(parseOrKeep(block.data ?? ""), headers);
+    if (isOpening(block)) this.#opened(parseOrKeep(block.data ?? ""), headers);
     if (block.event === "freshet.pulse") block.lease = this.#pulsed(parseOrKeep(block.data ?? ""));
     if (block.pulseTime) block.lease = this.#pulsed({ time: block.pulseTime });
     if (block.event === "freshet.move") return { kind: "moved", retry: parseOrKeep(block.data ?? "").in };
@@ -282,6 +346,11 @@ export class Connection {
     const lastCall = () => this.#timers.set(timer, setTimeout(elapse, LAST_CALL));
     this.#timers.set(timer, ms > 4 * LAST_CALL ? setTimeout(lastCall, ms - LAST_CALL) : setTimeout(elapse, ms));
   }
+}
+
+/** @param {Block} block */
+function isOpening(block) {
+  return block.event === "freshet.open";
 }
 
 /**

@@ -17,16 +17,18 @@
 //
 // A browser sends a new fetch over the same dead HTTP/2 or HTTP/3 connection. So the attempt after
 // silence is a detour over a WebSocket. Whatever goes wrong there leads back to SSE, and to nothing else.
+// A detour that works is left too, after a while; see return.js.
 
 import { Backoff } from "./backoff.js";
 import { Renewal } from "./renewal.js";
+import { Return } from "./return.js";
 import { Segments } from "./segments.js";
 
 /**
  * @import { Status } from "../freshet.js"
  * @import { Occasion } from "./login.js"
  * @import { Outcome, Subscription } from "./types.js"
- * @typedef {"phase" | "grace" | "renewal"} Timer
+ * @typedef {"phase" | "grace" | "renewal" | "return"} Timer
  */
 
 /**
@@ -35,6 +37,9 @@ import { Segments } from "./segments.js";
  *   answered by heard, opened, pulsed, expires and ended; isNext says that the last segment was complete
  * @property {() => void} probe is answered by probed, or never
  * @property {() => boolean} mayDetour whether a WebSocket can stand in for SSE
+ * @property {() => void} tryReturn opens an SSE stream beside the WebSocket; answered by Return.opened,
+ *   Return.failed and returned, or never
+ * @property {() => void} cancelReturn closes that stream and clears the timer "return", as disconnect does too
  * @property {() => number} proofLeft in ms; 0 or less = there is none
  * @property {() => void} disconnect does nothing without a connection
  * @property {(occasion: Occasion) => void} logIn is answered by loggedIn or loginFailed, or never
@@ -71,6 +76,7 @@ const NO_RESPONSE = "the relay's response has not arrived";
 
 export class Policy {
   // static after construction
+  toSSE;
   #effects;
   #credentials;
   #backoff;
@@ -113,6 +119,7 @@ export class Policy {
     this.#credentials = credentials;
     this.#backoff = new Backoff(effects.random);
     this.#renewal = new Renewal(effects);
+    this.toSSE = new Return(effects);
     this.#segments = new Segments(subscription);
     if (credentials.asksFirst) this.#dueLogin = "first";
   }
@@ -221,7 +228,14 @@ export class Policy {
     this.#backoff.opened(leastRetry);
     this.#endGrace();
     if (!this.#segment) this.#firstByte = FIRST_BYTE;
+    if (this.#isDetour) this.toSSE.wait();
     this.pulsed(bound, false);
+  }
+
+  /** The SSE stream of tryReturn has replaced the WebSocket. Its opening follows. */
+  returned() {
+    this.#isDetour = false;
+    this.#isExpiring = false;
   }
 
   /**
@@ -280,6 +294,11 @@ export class Policy {
    */
   elapsed(timer, mayBeBuffered) {
     if (timer === "renewal") return this.#renewal.ask();
+    if (timer === "return") {
+      if (!this.toSSE.elapsed()) return;
+      this.returned();
+      return this.#hurry();
+    }
     if (timer === "grace") {
       this.#isInGrace = false;
       return this.#effects.reportDelay(this.#phase === "login" ? "login or token has not returned" : NO_RESPONSE);
@@ -322,6 +341,7 @@ export class Policy {
   #move(delay = 0) {
     const proofLeft = this.#effects.proofLeft();
     this.#backoff.moving();
+    this.toSSE.moving();
     this.#isInGrace = true;
     this.#effects.setTimer("grace", proofLeft > 0 ? proofLeft : GRACE);
     this.#pause(delay);
@@ -384,6 +404,7 @@ export class Policy {
   #fail(reason, needsNewConnection = false) {
     const wasLive = this.isOpen && !this.#isSegmentComplete;
     this.#isDetour = needsNewConnection && this.#effects.mayDetour();
+    if (this.#isDetour) this.toSSE.begin(this.#backoff.crowdSpread);
     this.#wait(this.#backoff.afterFailure(!!this.#segments.length, wasLive), reason);
   }
 

@@ -14,8 +14,10 @@ function setUp(subscription = {}, credentials = { canRenew: true, token: "t" }, 
     connect: (segment, _, isDetour) => log.push(`${isDetour ? "socket" : "connect"} ${segment ?? ""}`.trim()),
     probe: () => log.push("probe"),
     mayDetour: () => mayDetour,
+    tryReturn: () => log.push("return"),
+    cancelReturn: () => log.push("cancel"),
     proofLeft: () => proofLeft,
-    disconnect() {},
+    disconnect: () => timers.delete("return"),
     logIn: () => log.push("login"),
     loggedIn() {},
     report: (status) => log.push(status),
@@ -218,12 +220,50 @@ test("a working detour outlasts a check, and SSE follows its end", () => {
   did("socket", "waiting", "connect");
 });
 
-test("a detour that is moved stays a WebSocket", () => {
+test("a detour that is moved tries SSE as soon as its next WebSocket is open", () => {
   const { policy, open, pass, did } = setUpDetour();
   open(5e3);
   policy.ended({ kind: "moved", retry: 40 }, true);
   pass(40);
   did("socket");
+  open(5e3);
+  pass(0);
+  did("return");
+});
+
+test("a detour tries SSE after 30 s at most, and backs off while that stays silent", () => {
+  const { open, pass, did } = setUpDetour();
+  open(1e6);
+  for (const wait of [29e3, 60e3, 120e3, 240e3, 240e3]) {
+    pass(wait - 1);
+    did();
+    pass(1);
+    did("return");
+    pass(15e3);
+    did("cancel");
+  }
+});
+
+test("a crowd's delay postpones the return", () => {
+  const { policy, open, pass, did } = setUp({}, undefined, { mayDetour: true });
+  policy.told(11e3);
+  policy.opened(5e3, 2e3);
+  pass(10e3 + 9e3);
+  did("waiting", "socket");
+  open(1e6);
+  pass(30e3 + 7e3 - 9e3 - 1);
+  did();
+  pass(1);
+  did("return");
+});
+
+test("a stream that opens but never takes over is replaced by a reconnect over SSE", () => {
+  const { policy, open, pass, did } = setUpDetour();
+  open(1e6);
+  pass(29e3);
+  policy.toSSE.opened();
+  pass(2e3);
+  did("return", "connect");
 });
 
 test("a detour that falls silent is repeated only if it has brought proof", () => {

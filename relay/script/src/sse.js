@@ -31,9 +31,17 @@ export function openSSE(request, receiver) {
     });
   return {
     close: () => controller.abort(),
-    // With other credentials, a browser would use another connection.
-    probe: () => fetch(request.url, { ...fetchOptionsOf(request, "text/event-stream"), method: "HEAD", signal }),
+    probe: () => probe(request, signal),
   };
+}
+
+/**
+ * Requests only the headers of a stream. With other credentials, a browser would use another connection.
+ * @param {Request} request
+ * @param {AbortSignal} [signal]
+ */
+export function probe(request, signal) {
+  return fetch(request.url, { ...fetchOptionsOf(request, "text/event-stream"), method: "HEAD", signal });
 }
 
 /**
