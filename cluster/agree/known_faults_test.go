@@ -1,0 +1,101 @@
+package agree
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"freshet/ringbuf"
+)
+
+// Each test here scripts a remote fault that releases have, and asserts today's wrong outcome. Its comment
+// names the line in docs/reference/guarantees.md. Whoever mends the fault removes that line, and turns the
+// test into one of the right outcome.
+
+var roomyRing = ringbuf.Rule{Limits: Limits{Events: 100, Keys: 100}}
+
+// Guarantees, "Exceptions": "Ambiguous id", for a viewer from a third side.
+func TestKnownFaultViewerFromAThirdSideMissesAnEventBehindItsGap(t *testing.T) {
+	s := newScenario(t, "abc", roomyRing)
+	pull := func(at, text string) {
+		e := scripted(text)
+		e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
+		s.commit(at, e)
+	}
+	s.publish("b", "first")
+	s.publish("c", "second")
+	s.split("ac", "b")
+	s.publish("a", "missed")
+	s.split("a", "b", "c")
+	pull("b", "fed#1")
+	s.publish("a", "other")
+	pull("a", "fed#1")
+	pull("c", "fed#1")
+	s.split("ac", "b")
+
+	// The viewer has read up to id 1 at b. The relay c replays only from where it parted from a.
+	s.want("the viewer's events at c", s.resume("c", "1"), "GAP other")
+	place := s.head("c")
+	s.split("abc")
+	s.want("the viewer's events after the merge", s.resume("c", place), "")
+	if log := s.tailOf("c", 0); !strings.Contains(log, "missed") {
+		t.Errorf("the merged log is %q, want the missed event in it", log)
+	}
+}
+
+// Guarantees, "During and after a partition": "A key expired during overlapping partitions".
+func TestKnownFaultMergeRestatesAnExpiredValue(t *testing.T) {
+	rule := roomyRing
+	rule.KeyTTL = time.Minute
+	s := newScenario(t, "abcd", rule)
+	s.publish("c", "first")
+	s.split("acd", "b")
+	s.publish("a", "k=shared#1 k=expired")
+	s.pass(30 * time.Second)
+	s.publish("b", "k=other k=shared#1")
+	s.split("ad", "bc") // c takes the value to the other side, before it expires
+	s.pass(25 * time.Second)
+	s.want("the events at a", s.tailOf("a", 0), "first k=shared#1 k=expired -k=expired")
+
+	// The versions form a circle. "other" beats the expiry by the clock, "shared" beats "other" by
+	// the order at b, and "expired" beats "shared" by the order at a.
+	s.relays["d"].Open(s.now, s.topic, false)
+	s.split("abcd")
+	s.wantState("k=expired")
+	s.pass(rule.KeyTTL)
+	s.wantState("")
+}
+
+// Guarantees, "Crashes and limits": "A relay that was alone dies, and the topic ends".
+func TestKnownFaultEndedTopicLosesALoneRelaysEventWithoutAGap(t *testing.T) {
+	for _, c := range []struct {
+		ends bool
+		want string
+	}{{false, "first lone#1"}, {true, "first"}} {
+		s := newScenario(t, "abc", roomyRing)
+		s.publish("b", "first")
+
+		// The owner has appended the event when it is paused, and its standby has not got it.
+		e := scripted("lone#1")
+		e.Key = KeyOf(e.ID)
+		s.relays["a"].Publish(s.now, s.topic, []Entry{e}, 0)
+		s.relays["a"].Take()
+		s.connect("b", "c")
+		s.names = []string{"b", "c"}
+		s.pass(10 * time.Second)
+
+		s.publish("c", "lone#1") // the publisher's retry is acknowledged
+		if c.ends {
+			s.commit("b", Entry{Kind: End})
+		}
+		s.relays["c"], s.disks["c"] = nil, disk{}
+		s.start("c")
+
+		s.names = []string{"a", "b", "c"}
+		s.relays["a"].LinkDown(s.now, "b")
+		s.relays["a"].LinkDown(s.now, "c")
+		s.side["a"] = "a"
+		s.split("abc")
+		s.want("the events", s.tailOf("b", 0), c.want)
+	}
+}
