@@ -24,7 +24,7 @@ const (
 type relayLoad struct {
 	name        string
 	absence     string      // "lost" or "no response"; "" = it has responded
-	before, now node.Census // before is zero for a new relay; an absent one has only now.Region
+	before, now node.Census // before is zero if it did not respond then; an absent one has only now.Region
 	isBehind    bool        // its viewers lack events that another relay had at the earlier census
 }
 
@@ -46,12 +46,14 @@ func relayLoads(before, now node.Censuses) (loads []relayLoad) {
 	return loads
 }
 
-// lacksEvents finds a relay that gets no events, and so has no deliveries to time. Only topics that
-// had viewers at both censuses count, since a relay copies a topic when its first viewer comes.
+// lacksEvents finds a relay that gets no events, and so has no deliveries to time. A topic whose first
+// viewer has just come does not count, since the relay is still copying it.
 func lacksEvents(name string, before, now node.Censuses) bool {
+	earlier, hadResponded := before[name]
 	for _, own := range now[name].Topics {
 		wasWatched := func(t topic.Census) bool { return t.Topic == own.Topic && t.Subscribers > 0 }
-		if own.Subscribers == 0 || !slices.ContainsFunc(before[name].Topics, wasWatched) {
+		isNew := hadResponded && !slices.ContainsFunc(earlier.Topics, wasWatched)
+		if own.Subscribers == 0 || isNew {
 			continue
 		}
 		isAhead := func(t topic.Census) bool { return t.Topic == own.Topic && t.Epoch == own.Epoch && t.Head > own.Head }
@@ -66,7 +68,7 @@ func lacksEvents(name string, before, now node.Censuses) bool {
 
 // delay returns the mean latency from commit to delivery; 0 = no delivery was timed.
 func (r relayLoad) delay() time.Duration {
-	if r.now.Timed <= r.before.Timed {
+	if r.before.Time.IsZero() || r.now.Timed <= r.before.Timed {
 		return 0
 	}
 	const precision = time.Millisecond / 10
@@ -113,16 +115,22 @@ func relayRows(relays []relayLoad) (rows []string) {
 	for _, r := range relays {
 		figures := "-\t-\t-\t-\t-\t-"
 		if r.absence == "" {
-			perSecond := rateBetween(r.before.Time, r.now.Time)
-			figures = fmt.Sprintf("%s\t%.0f\t%v\t%s\t%s\t%s",
-				thousands(uint64(r.now.Subscribers)), perSecond(r.before.Deliveries, r.now.Deliveries),
-				config.Bytes(perSecond(r.before.Bytes, r.now.Bytes)), delayText(r),
+			figures = fmt.Sprintf("%s\t%s\t%s\t%s\t%s", thousands(uint64(r.now.Subscribers)), r.ratesText(), delayText(r),
 				thousands(uint64(r.now.TopicCount)), percentText(fullness(r)))
 		}
 		state := cmp.Or(strings.Join(r.problems(), ", "), "ready")
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", r.name, figures, cmp.Or(r.now.Region, "-"), state))
 	}
 	return rows
+}
+
+// ratesText returns the cells for deliveries and bytes a second.
+func (r relayLoad) ratesText() string {
+	if r.before.Time.IsZero() {
+		return "-\t-"
+	}
+	perSecond := rateBetween(r.before.Time, r.now.Time)
+	return fmt.Sprintf("%.0f\t%v", perSecond(r.before.Deliveries, r.now.Deliveries), config.Bytes(perSecond(r.before.Bytes, r.now.Bytes)))
 }
 
 // regionRows sums up each region. It returns nothing if all relays are in one.
@@ -176,6 +184,8 @@ func delayText(relays ...relayLoad) string {
 		return ">" + topEvery.String()
 	case longest == 0:
 		return "-"
+	case longest >= time.Second:
+		longest = longest.Round(time.Second / 10)
 	}
 	return longest.String()
 }

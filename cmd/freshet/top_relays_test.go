@@ -30,6 +30,8 @@ func TestTopNamesWhatIsWrong(t *testing.T) {
 	add("idle", "paris", 0, 0, 3, 3)
 	add("frozen", "tokyo", 100, .1, 8, 8)
 	add("slow", "virginia", 100, 1.5, 8, 11)
+	add("choked", "tokyo", 100, .1, 8, 8)
+	delete(before, "choked") // it did not respond then
 	asked := now["hub1"]
 	asked.Missing = []cluster.MemberStatus{{Name: "hung", Region: "virginia", State: "ready"}, {Name: "cut", Region: "lima", State: "lost"}}
 	now["hub1"] = asked
@@ -39,6 +41,7 @@ cut     -        -             -        -      -       -     lima      lost
 hub1    100      0             0        2ms    1       10%   paris     ready
 hub2    850      0             0        3ms    1       85%   paris     nearly full
 idle    0        0             0        -      1       0%    paris     ready
+choked  100      -             -        >2s    1       10%   tokyo     late
 frozen  100      0             0        >2s    1       10%   tokyo     late
 hung    -        -             -        -      -       -     virginia  no response
 slow    100      0             0        1.5s   1       10%   virginia  late
@@ -46,7 +49,7 @@ slow    100      0             0        1.5s   1       10%   virginia  late
 REGION    READY   VIEWERS  DELAY  FULL  STATE
 lima      0 of 1  -        -      -     unreachable
 paris     3 of 3  950      3ms    31%   hub2: nearly full
-tokyo     1 of 1  100      >2s    10%   frozen: late
+tokyo     2 of 2  200      >2s    10%   choked: late; frozen: late
 virginia  1 of 2  100      1.5s   10%   hung: no response; slow: late
 `
 	got, _, _ := strings.Cut(describeTop(before, now), "\nTOPIC ")

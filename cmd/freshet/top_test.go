@@ -36,7 +36,7 @@ func TestDescribeTop(t *testing.T) {
 	want := `RELAY  VIEWERS  DELIVERIES/S  BYTES/S  DELAY  TOPICS  FULL  REGION  STATE
 a      1,000    1000          1000KiB  2.4ms  1,500   -     -       ready
 b      200      0             0        2.4ms  1,500   -     -       draining
-c      0        0             0        2.4ms  1,500   -     -       ready
+c      0        -             -        -      1,500   -     -       ready
 
 TOPIC            VIEWERS  EVENTS/S
 scores/match-42  1,200    2.0

@@ -56,8 +56,7 @@ function absentMembers(relays) {
 
 /** Finds a relay that gets no events, and so has no deliveries to time. @param {Relay} relay @param {Relay[]} all */
 function lacksEvents({ now, before }, all) {
-  if (now === before) return false; // its first sample
-  const earlier = all.filter(r => r.before !== r.now).flatMap(r => r.before.topics);
+  const earlier = all.filter(hasTwoSamples).flatMap(r => r.before.topics);
   return now.topics
     .filter(own => own.subscribers > 0 && before.topics.some(t => t.topic === own.topic && t.subscribers > 0))
     .some(own => earlier.some(t => t.topic === own.topic && t.epoch === own.epoch && t.head > own.head));
@@ -72,6 +71,9 @@ function fullness(relays) {
   return Math.max(connections, subscribers);
 }
 
+/** @param {Relay} relay */
+const hasTwoSamples = ({ now, before }) => now !== before;
+
 /** @param {Member} member */
 const isReady = ({ relay }) => relay?.now.ready === "";
 
@@ -85,8 +87,8 @@ function describeProblems({ name, relay, problems }) {
 function relayRow(member) {
   const { name, region, version = "–", relay } = member;
   const figures = relay
-    ? [number(relay.now.subscribers), fullnessCell([relay]), delayCell([member]), number(deliveryRate(relay)),
-      number(relay.now.topic_count), memoryCell(relay.now)]
+    ? [number(relay.now.subscribers), fullnessCell([relay]), delayCell([member]),
+      hasTwoSamples(relay) ? number(deliveryRate(relay)) : "–", number(relay.now.topic_count), memoryCell(relay.now)]
     : Array(6).fill("–");
   return [name, region || "–", version, ...figures, statusCell([member])];
 }
