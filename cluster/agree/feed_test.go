@@ -1,6 +1,7 @@
 package agree
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -67,6 +68,30 @@ func TestOriginRepeats(t *testing.T) {
 
 	f.bring(first, "4", "four", Stale) // on a connection that has been replaced
 	f.bring(FeedMark{Epoch: 5, Pull: 3}, "", "two", Committed)
+}
+
+// One commit of a feed can have more events than the log keeps, and a successor replays them all.
+func TestOriginRepeatsMoreThanTheLogKeeps(t *testing.T) {
+	const events = 5 * fewRuns
+	f := newFeeding(t)
+	f.r = New(Config{Name: "r1", Limits: Limits{Events: 100}})
+	f.r.View(f.now, []Member{{Name: "r1", State: Ready}})
+	for n := range events {
+		f.bring(FeedMark{Epoch: 5}, fmt.Sprint(n), "x", Committed)
+	}
+	log := f.r.topics["t"].log
+	if copied := len(log.evictedRecords(log.head())); copied > 2*fewRuns {
+		t.Errorf("a copy has %d records", copied)
+	}
+	f.now = f.now.Add(time.Minute)
+	f.r.Tick(f.now)
+	for n := 0; n < events && !t.Failed(); n++ {
+		f.bring(FeedMark{Epoch: 6}, fmt.Sprint(n), "x", Duplicate)
+	}
+	f.now = f.now.Add(2 * f.r.cfg.KeyAge)
+	if f.r.Tick(f.now); log.items.len() > fewRuns {
+		t.Errorf("long after the feed's last event, the log remembers %d items", log.items.len())
+	}
 }
 
 func TestFormerOwnerOfAFeed(t *testing.T) {

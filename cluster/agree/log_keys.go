@@ -16,6 +16,14 @@ import (
 // have an eighth more records than events.
 const fewRuns = 1024
 
+// A feed's successor replays the commits since the last recorded cursor, which can have more events than the log keeps. So the
+// items of a feed's last seconds are remembered beyond that number. They stay for Config.KeyAge after the feed's last event, and
+// copies lack them.
+const (
+	recentItemSeconds = 5
+	mostRecentItems   = 1 << 17
+)
+
 // remember notes under which key an entry was published.
 func (l *Log) remember(e *Entry) {
 	x := Record{Key: e.Key, At: e.Position, Time: uint32(e.Commit / 1000), Count: 1}
@@ -164,7 +172,7 @@ func (l *Log) forget(now time.Time, keyAge time.Duration) {
 	defer l.weighRecords()
 	l.rare.dropBefore(l.base) // newestGone asks for that one
 	l.pruneOriginals()
-	most := max(fewRuns, l.kept()+l.kept()/8)
+	most := l.mostRecords()
 	for l.runs.len() > 0 {
 		x := l.runs.at(l.runs.oldest)
 		if x.last() > l.base {
@@ -177,7 +185,7 @@ func (l *Log) forget(now time.Time, keyAge time.Duration) {
 		}
 		l.runs = l.runs.pop()
 	}
-	for l.items.len() > most && l.items.at(l.items.oldest).At.Seq <= l.base {
+	for l.items.len() > most && l.items.at(l.items.oldest).At.Seq <= l.base && !l.isOldestItemRecent(now, keyAge) {
 		l.items = l.items.pop()
 	}
 	for range l.past.len() {
@@ -202,6 +210,16 @@ func (l *Log) forget(now time.Time, keyAge time.Duration) {
 	}
 }
 
+// mostRecords returns the limit that fewRuns describes.
+func (l *Log) mostRecords() int { return max(fewRuns, l.kept()+l.kept()/8) }
+
+// isOldestItemRecent reports whether a feed's successor may replay the event of the oldest item.
+func (l *Log) isOldestItemRecent(now time.Time, keyAge time.Duration) bool {
+	oldest, newest := int64(l.items.at(l.items.oldest).Time), int64(l.items.newest().Time)
+	isFeedRecent := now.Sub(time.Unix(newest, 0)).Abs() < keyAge
+	return isFeedRecent && newest-oldest <= recentItemSeconds && l.items.len() <= mostRecentItems
+}
+
 // weighRecords makes the memory of the records count towards the ring's.
 func (l *Log) weighRecords() {
 	if l.ring != nil {
@@ -220,7 +238,8 @@ func (l *Log) evictedRecords(upTo uint64) []Record {
 		x.Count = uint8(min(uint64(x.Count), l.base+1-x.At.Seq))
 		old = append(old, x)
 	}
-	for x := range l.items.all() {
+	for i := max(l.items.len()-l.mostRecords(), 0); i < l.items.len(); i++ {
+		x := l.items.at(l.items.oldest + uint32(i))
 		if x.At.Seq > l.base {
 			break
 		}

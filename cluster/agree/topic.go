@@ -225,6 +225,9 @@ func (r *Relay) expire(t *topic) {
 			r.in(t, r.cfg.KeyAge)
 		}
 	}
+	if l.items.len() > l.mostRecords() {
+		r.in(t, r.cfg.KeyAge)
+	}
 	keys := 0
 	if t.own != nil {
 		keys = l.keys
