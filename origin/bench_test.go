@@ -164,9 +164,11 @@ func BenchmarkSource(b *testing.B) {
 			b.Fatal(err)
 		}
 		p.reader = readerOf(body)
+		stop := p.startReading(b.Context(), nil)
 		if err := p.read(b.Context(), b.Context(), nil); err != io.EOF || sink.n != n {
 			b.Fatal(err, sink.n)
 		}
+		stop()
 		pulling += time.Since(start)
 
 		start = time.Now()

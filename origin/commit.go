@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"freshet/origin/internal/health"
 	"freshet/origin/sse"
@@ -18,7 +19,9 @@ import (
 type batch struct {
 	groups []group
 	index  map[string]int // of groups, by topic
-	place  string         // the id to resume from when all are committed
+	events int
+	newest time.Time // the latest EventTime of its items; zero = none has one
+	place  string    // the id to resume from when all are committed
 
 	refreshes bool // its events only repeat values, so they do not show that the origin is alive
 	hasNews   bool // not all of its events are echoes or revived keys
@@ -59,9 +62,18 @@ func (p *pull) add(topic string, e sse.Event) {
 		b.groups = append(b.groups, group{topic: topic})
 		b.index[topic] = i
 	}
+	b.events++
 	b.hasNews = b.hasNews || !p.inEcho
 	b.groups[i].events = append(b.groups[i].events, e)
 	delete(b.groups[i].doubts, e.Key)
+}
+
+// addPolled is add for a change that a poll has brought.
+func (p *pull) addPolled(topic string, e sse.Event) {
+	p.add(topic, e)
+	if !e.Remove {
+		p.noteTime(e.Data)
+	}
 }
 
 // flush commits the batch and moves the cursor after it. After an error the caller must reconnect. The pull remembers
@@ -71,6 +83,7 @@ func (p *pull) flush(ctx context.Context) (err error) {
 	if len(groups) == 0 {
 		return nil
 	}
+	newest := p.batch.newest
 	p.batch = batch{}
 	var owed []string
 	for _, g := range groups {
@@ -102,6 +115,9 @@ func (p *pull) flush(ctx context.Context) (err error) {
 	}
 	if showsLife {
 		p.health.Committed()
+	}
+	if !newest.IsZero() {
+		p.source.delays.add(newest)
 	}
 	p.advance(place)
 	return nil

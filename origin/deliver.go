@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"freshet/origin/internal/continuity"
+	"freshet/origin/internal/queue"
 	"freshet/origin/sse"
 )
 
@@ -51,14 +52,18 @@ type deliveryState struct {
 	sample, previousSample sample // of this connection, and of the last one with events
 
 	unread map[string]string // by topic, the id of the last commit since its state was read; nil = states are not read
-	batch  batch             // events that were read together and are not committed yet
+	batch  batch             // events that are not committed yet
 
-	reader reader // of the connection
+	// Of the connection.
+	reader  reader
+	queue   *queue.Queue[read]
+	arrived time.Time // when the current message did
 
 	// Buffers for the current message.
 	mapped  []sse.Event
 	dropped []Output
 	outputs []Output
+	untimed []byte // its data, until noteTime has read that
 }
 
 // begin is called when a connection is made.
@@ -85,8 +90,8 @@ func (p *pull) begin(ctx context.Context, resumed bool) error {
 // resumeEarlier is called if an earlier pull brought events.
 func (p *pull) resumeEarlier() { p.losses.begun, p.losses.inherited = true, true }
 
-// deliver adds an event to the batch. After an error the caller must reconnect.
-func (p *pull) deliver(ctx context.Context, e *sse.Event) error {
+// deliver adds an event to the batch. original is its data before any merging. After an error the caller must reconnect.
+func (p *pull) deliver(ctx context.Context, e *sse.Event, original []byte) error {
 	metrics := p.source.Metrics
 	topic := p.address(e)
 	if topic == "" && (e.Topic != "" || !e.Control()) {
@@ -111,6 +116,7 @@ func (p *pull) deliver(ctx context.Context, e *sse.Event) error {
 		return nil
 	}
 	p.add(topic, *e)
+	p.noteTime(original)
 	return nil
 }
 

@@ -12,9 +12,10 @@
 //
 // Every kind of origin takes the same path:
 //
-//	Transport --messages--> Fail, Skip --> Mapper or Transform --outputs--> merging, repeats, gaps --> batch --> Sink
+//	Transport --> queue --> Fail, Skip --> Mapper or Transform --outputs--> merging, repeats, gaps --> batch --> Sink
 //
-// A message becomes a list of outputs (output.go). What is no event is counted and explained in one place (drop.go),
+// The queue takes what arrives during a commit, so that one batch has it all (reader_ahead.go, internal/queue). Rules about
+// time go by when a message arrived. A message becomes a list of outputs (output.go). What is no event is counted and explained in one place (drop.go),
 // and a loss takes one way to its topics (gap.go). State machines without I/O decide whether the feed is up and when it
 // reconnects (internal/health), where it resumes and whether events were lost (internal/continuity, through resume.go),
 // and what a KeyPlan subscribes to (internal/reconciler).
@@ -45,7 +46,8 @@
 //
 // # Who owns what
 //
-// Source.Run, Source.Follow and Publisher.Publish use the caller's goroutine; with a KeyPlan or while a gap
+// Source.Run, Source.Follow and Publisher.Publish use the caller's goroutine. Each connection has one more, which
+// reads it. With a KeyPlan or while a gap
 // is deferred, another one waits for the origin meanwhile (caller.go). A Stream owns one goroutine from the
 // first Send until Close returns, and a Batcher one while it has items to send. A Feed has none. Each pull of a Source
 // has its own connection and state, so a slow or broken feed affects no other.
@@ -54,7 +56,7 @@
 //
 // A Source passes on what the origin sent: each topic in its order and each event once, or a gap. It moves the place to
 // resume from only when the Sink has committed the event. An event that a Publisher reports as published is committed
-// once, however often the connection broke. Memory is bounded: by MaxEvent, MaxMessage, the cache of merged values and
+// once, however often the connection broke. Memory is bounded: by MaxEvent, MaxMessage, the queues, the cache of merged values and
 // 8,192 remembered digests for each pull of a Source, by Window for a Stream, by Buffer for a Batcher, and by the
 // limits of its log for a Feed.
 //

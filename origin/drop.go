@@ -111,7 +111,7 @@ func (p *pull) lose(ctx context.Context, e *sse.Event, why error) error {
 
 // unmapped is called for a stream's message of which nothing could be mapped.
 func (p *pull) unmapped(why error) {
-	if err := p.health.Unmapped(why); err != nil && p.source.mayWarn() {
+	if err := p.health.Unmapped(p.arrived, why); err != nil && p.source.mayWarn() {
 		p.log.Warn("feed stopped matching its mapping", "error", p.source.Describe(err))
 	}
 }

@@ -15,16 +15,15 @@ import (
 )
 
 // A Transform may request URLs while it interprets a message. The pull waits for them,
-// so later messages wait in the transport, which reads only a bounded amount ahead: 512 messages or
-// 1 MiB of a WebSocket, 16 KiB of an HTTP stream. The provider's message chooses the URL, hence the limits.
+// so later messages wait in its queue. The provider's message chooses the URL, hence the limits.
 const (
 	fetchBurst   = 100              // for all pulls of a feed
 	fetchRate    = 50               // per second, after the burst
 	fetchTimeout = 10 * time.Second // for one; or the idle timeout, if that is shorter
 )
 
-// The age of a waiting message is unknown, so a pull estimates its backlog: the time that it has spent on
-// fetches, less a multiple of the time that it has waited for messages since.
+// Fetches have their own measure of lateness, which also covers what the origin replays. The backlog is the time
+// that a pull has spent on fetches, less a multiple of the time that it has been idle since.
 const (
 	backlogRelief   = 10               // that multiple
 	lateBacklog     = 3 * time.Second  // beyond it the feed counts as down, until there is no backlog
@@ -66,7 +65,7 @@ func (f *fetches) begin(base string, replays bool) {
 	}
 }
 
-// waitedFor counts time in which the origin had nothing to send.
+// waitedFor counts time in which the pull had nothing to do.
 func (f *fetches) waitedFor(d time.Duration) { f.backlog = max(f.backlog-backlogRelief*d, 0) }
 
 // catchUpTime returns how long the pull must wait for messages to have no backlog.
@@ -164,9 +163,14 @@ func (p *pull) fetchInTime(ctx context.Context, target string, own bool) (body [
 	}
 	left, room := maxFetchBacklog-f.backlog, f.room
 	f.isWaiting = true
-	p.call(ctx, func(c *caller) { body, err = c.fetch(ctx, target, own, left, room) })
+	p.callForMessage(ctx, func(c *caller) { body, err = c.fetch(ctx, target, own, left, room) })
 	f.isWaiting = false
 	return body, err
+}
+
+// callForMessage is call for a fetch or a further page. These have their own limits, so the wait does not make the feed late.
+func (p *pull) callForMessage(ctx context.Context, wait func(*caller)) {
+	p.queue.Excuse(func() { p.call(ctx, wait) })
 }
 
 // fetch waits for its turn and the response, for left at most. It returns at most one byte more than room.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"freshet/origin/internal/continuity"
-	"freshet/origin/internal/health"
 	"freshet/origin/internal/steady"
 	"freshet/ringbuf"
 )
@@ -79,7 +78,7 @@ func (s *Source) follow(ctx context.Context, topic string, at Bookmark, open boo
 		return fmt.Errorf("feed %s: %w", s.Name, ErrMissRate)
 	}
 	p := s.newTopicPull(ctx, topic, at, open)
-	s.following.Store(topic, p.health)
+	s.following.Store(topic, p)
 	if s.demand.count() == 1 { // nobody has waited for an event so far
 		s.lastEvent.Store(steady.Now())
 	}
@@ -121,8 +120,8 @@ func (s *Source) newTopicPull(ctx context.Context, topic string, at Bookmark, op
 
 // SetWatched says whether a topic that is being followed has viewers. EventTimeout rests while it has none.
 func (s *Source) SetWatched(topic string, isWatched bool) {
-	if monitor, ok := s.following.Load(topic); ok {
-		monitor.(*health.Monitor).SetWatched(isWatched)
+	if p, ok := s.following.Load(topic); ok {
+		p.(*pull).health.SetWatched(isWatched)
 	}
 }
 
@@ -130,8 +129,8 @@ func (s *Source) SetWatched(topic string, isWatched bool) {
 // does. EventTimeout keeps running. But if there was an event since that viewer came, it may have come for that alone,
 // so the time after it counts only once another poll follows.
 func (s *Source) SetPolled(topic string, came time.Time) {
-	if monitor, ok := s.following.Load(topic); ok {
-		monitor.(*health.Monitor).SetPolled(came)
+	if p, ok := s.following.Load(topic); ok {
+		p.(*pull).health.SetPolled(came)
 	}
 }
 

@@ -76,7 +76,7 @@ func (p *pull) newOpening(resumed bool) (o *opening, whenUp func()) {
 		}
 	}
 	owesState := isPoll || p.source.Snapshot != "" && !resumed
-	if owesState || p.reader.isWaiting() {
+	if owesState || p.reader.isWaiting {
 		return o, begin
 	}
 	begin()
@@ -89,11 +89,21 @@ func (o *opening) begin() { o.update(func() { o.began = time.Now() }) }
 // noteReceived is called when messages have come.
 func (o *opening) noteReceived() { o.update(func() { o.stage = replayCommitting }) }
 
-// noteCommitted is called when all complete messages of r are committed.
-func (o *opening) noteCommitted(r *reader) {
+// includes reports whether a message that has arrived at a time is part of the replay.
+func (o *opening) includes(arrived time.Time) bool {
+	if o == nil || o.isReported.Load() {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return arrived.Before(o.began.Add(o.limit))
+}
+
+// noteCommitted is called when the complete messages of the replay so far are committed.
+func (o *opening) noteCommitted(isInMessage bool) {
 	o.update(func() {
 		o.stage = replayIdle
-		if r.framing != nil && r.framing.isInMessage() {
+		if isInMessage {
 			o.stage = replayInMessage
 		}
 	})

@@ -58,15 +58,18 @@ func (p *pull) beginBacklog(h hole) {
 }
 
 // caughtUp counts time in which the origin had nothing to send.
-func (p *pull) caughtUp(waited time.Duration) {
+func (p *pull) caughtUp(ctx context.Context, waited time.Duration) error {
 	l, s := &p.losses, p.source
 	mayLackTopics := s.Index == nil && (l.inherited || l.open.len() == maxNamed)
 	if l.backlog.reason == "" || mayLackTopics {
-		return
+		return nil
 	}
 	l.waited += waited
 	if _, isOwed := l.repeats.owed[""]; isOwed || l.waited < backlogPause {
-		return
+		return nil
+	}
+	if err := p.flush(ctx); err != nil { // what came before belongs to the backlog
+		return err
 	}
 	l.backlog = hole{}
 	s.Backlog.Store(false)
@@ -75,6 +78,7 @@ func (p *pull) caughtUp(waited time.Duration) {
 		maps.DeleteFunc(l.gapped, func(topic string, _ uint64) bool { return !p.isNamed(topic) })
 		l.open, l.listed = newRecent[struct{}](maxNamed), false
 	}
+	return nil
 }
 
 func (p *pull) isNamed(topic string) bool { return slices.Contains(p.constantTopics(), topic) }

@@ -47,7 +47,7 @@ func TestEventTimeoutRestsDuringACommit(t *testing.T) {
 		o.WantRequest("").Open().Event("1", "a")
 		o.WantNone(time.Minute + 9*time.Second)
 		o.WantRequest("1")
-	}, func(s *Source) { s.EventTimeout = 10 * time.Second })
+	}, func(s *Source) { s.EventTimeout, s.IdleTimeout = 10*time.Second, time.Hour })
 }
 
 // A server's Retry-After does not keep the feed from its other URLs.

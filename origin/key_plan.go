@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"freshet/origin/internal/reconciler"
-	"freshet/origin/sse"
 )
 
 // A KeyPlan says which keys of its Topic a Source subscribes to at the provider. The Source sends the
@@ -237,43 +236,43 @@ func (p *pull) endKeys() {
 	p.reportKeys()
 }
 
-// nextWithKeys is Reader.Next for a feed with a KeyPlan.
-func (p *pull) nextWithKeys(ctx, connection context.Context) (messages []sse.Event, err error) {
-	k, r := p.keys, p.reader
+// awaitReadWithKeys is awaitRead for a feed with a KeyPlan.
+func (p *pull) awaitReadWithKeys(ctx, connection context.Context) {
+	k, r := p.keys, &p.reader
 	if p.source.can.Poll > 0 {
-		return p.nextPoll(ctx, connection)
+		put(p.queue, p.readPoll(ctx, connection))
+		return
 	}
-	hasSteps := r.steps != nil && r.steps.HasSteps()
-	if !hasSteps && !k.socket.IsConnected() {
+	if !r.hasSteps && !k.socket.IsConnected() {
 		k.socket.Connected(time.Now())
 	}
-	if k.socket.IsConnected() && r.duplex == nil {
-		return p.nextUntilDue(ctx, connection)
+	if k.socket.IsConnected() && r.duplex == nil && r.ahead == nil {
+		put(p.queue, p.readUntilDue(ctx, connection))
+		return
 	}
-	p.call(ctx, func(*caller) { messages, err = r.Next(connection) })
-	return messages, err
+	p.awaitReadInCall(ctx, connection)
 }
 
-// nextUntilDue is for a Reader that takes one call at a time. It returns no messages when followPlan
+// readUntilDue is for a Reader that takes one call at a time. It returns no messages when followPlan
 // has something to do.
-func (p *pull) nextUntilDue(ctx, connection context.Context) (messages []sse.Event, err error) {
+func (p *pull) readUntilDue(ctx, connection context.Context) (result read) {
 	if err := p.followPlan(ctx); err != nil {
-		return nil, err
+		return failedRead(err, p.reader.readerState)
 	}
 	defer p.saveWait()
 	waiting, interrupt := context.WithCancelCause(connection)
 	done := make(chan struct{})
-	go func(r Reader) {
+	go func(r reader) {
 		defer close(done)
-		messages, err = r.Next(waiting)
-	}(p.reader.Reader)
+		result = r.read(waiting)
+	}(p.reader)
 	p.keys.await(ctx, done, time.Time{})
 	interrupt(errInterrupted)
 	<-done
-	if errors.Is(err, errInterrupted) && connection.Err() == nil {
-		return nil, nil
+	if errors.Is(result.err, errInterrupted) && connection.Err() == nil {
+		result.messages, result.err = nil, nil
 	}
-	return messages, err
+	return result
 }
 
 // withoutUnsubscribed drops the items of keys that are not subscribed, such as a late message for a

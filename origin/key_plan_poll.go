@@ -6,23 +6,21 @@ import (
 	"net/http"
 	"slices"
 	"time"
-
-	"freshet/origin/sse"
 )
 
-// nextPoll is Reader.Next for a poll with a KeyPlan.
-func (p *pull) nextPoll(ctx, connection context.Context) (messages []sse.Event, err error) {
+// readPoll is reader.read for a poll with a KeyPlan.
+func (p *pull) readPoll(ctx, connection context.Context) (result read) {
 	r := p.reader
 	if poll, ok := r.Reader.(*poller); ok && poll.returned {
 		if err := p.awaitPoll(ctx, connection, poll); err != nil {
-			return nil, err
+			return failedRead(err, r.readerState)
 		}
 	}
-	p.call(ctx, func(*caller) { messages, err = r.Next(connection) })
-	if err == nil {
+	p.call(ctx, func(*caller) { result = r.read(connection) })
+	if result.err == nil {
 		p.keys.poll.Accepted()
 	}
-	return messages, err
+	return result
 }
 
 // awaitPoll waits until a poll is due, and gives the caller its keys. poll is nil before the first of a
@@ -47,7 +45,7 @@ func (p *pull) awaitPoll(ctx, connection context.Context, poll *poller) error {
 			p.caller.keys = keys
 			return nil
 		}
-		p.lag.wait()
+		p.lag.rest()
 		if p.keys.await(connection, nil, lookAt) {
 			return context.Cause(connection)
 		}

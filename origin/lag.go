@@ -1,47 +1,98 @@
 package origin
 
 import (
-	"sync/atomic"
+	"context"
+	"sync"
 	"time"
 
-	"freshet/origin/internal/steady"
+	"freshet/origin/internal/health"
+	"freshet/origin/internal/queue"
 )
 
-// A lag says since when a Source has not had all events of its origin.
+// A lag says how far a pull is behind its origin. Any goroutine may ask it.
 type lag struct {
-	waiting atomic.Int64 // since when it waits for more events, by steady.Now; 0 = it is busy with events, or has no connection
-	behind  atomic.Int64 // when it last had all events, by steady.Now; 0 = it does not run
+	mu    sync.Mutex
+	queue *queue.Queue[read] // of the connection; nil = there is none
+	since time.Time          // without a connection: when the pull last had all events; zero = it needs none
 }
 
-// If the Source gets more events within atOnce, the origin already had them.
-const atOnce = int64(time.Millisecond)
-
-func (l *lag) begin() { l.behind.Store(steady.Now()) }
-
-func (l *lag) end() {
-	l.waiting.Store(0)
-	l.behind.Store(0)
-}
-
-// wait is called before the Source asks its connection for more.
-func (l *lag) wait() { l.waiting.Store(steady.Now()) }
-
-// got is called when events have come, or the connection is lost. It returns how long that took.
-func (l *lag) got() time.Duration {
-	now := steady.Now()
-	waited := now - l.waiting.Swap(0)
-	if waited > atOnce {
-		l.behind.Store(now)
+// connecting is called before each attempt.
+func (l *lag) connecting() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.since.IsZero() {
+		l.since = time.Now()
 	}
-	return time.Duration(waited)
 }
 
-// Lag returns for how long Run has been behind the origin: the time since it last had all events. It is 0 while Run
-// waits for the next event.
-func (s *Source) Lag() time.Duration {
-	now, waiting, behind := steady.Now(), s.lag.waiting.Load(), s.lag.behind.Load()
-	if behind == 0 || waiting != 0 && now-waiting > atOnce {
+// rest is called while no poll is due, and when the pull has ended.
+func (l *lag) rest() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.since = time.Time{}
+}
+
+func (l *lag) connected(q *queue.Queue[read]) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queue = q
+}
+
+func (l *lag) disconnected() {
+	since := time.Now().Add(-l.ofQueue())
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queue, l.since = nil, since
+}
+
+// ofQueue returns 0 without a connection.
+func (l *lag) ofQueue() time.Duration {
+	l.mu.Lock()
+	q := l.queue
+	l.mu.Unlock()
+	if q == nil {
 		return 0
 	}
-	return time.Duration(max(0, now-behind))
+	return q.Lag()
+}
+
+// ofOutage returns 0 with a connection.
+func (l *lag) ofOutage() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.queue != nil || l.since.IsZero() {
+		return 0
+	}
+	return time.Since(l.since)
+}
+
+// noteLate is called by the queue, perhaps while the pull is committing.
+func (p *pull) noteLate(isLate bool) {
+	p.health.SetLate(isLate)
+	switch {
+	case p.source.Template != "" && !p.source.mayWarn():
+	case isLate:
+		p.log.Warn("feed fell behind", "error", health.ErrLate)
+	default:
+		p.log.Log(context.Background(), p.level, "feed caught up")
+	}
+}
+
+// Lag returns how long the oldest message that is not committed has waited. While the Source has stopped reading
+// because too much is waiting, that includes the messages which the origin holds. While Run has no connection, it
+// is the time since Run last had all events. With a Template, it is the largest of the connected topics' lags.
+func (s *Source) Lag() time.Duration {
+	longest := max(s.lag.ofQueue(), s.lag.ofOutage())
+	for _, p := range s.following.Range {
+		longest = max(longest, p.(*pull).lag.ofQueue())
+	}
+	return longest
+}
+
+// TopicLag is Lag for one topic of a Template. It is 0 unless that has a connection.
+func (s *Source) TopicLag(topic string) time.Duration {
+	if p, ok := s.following.Load(topic); ok {
+		return p.(*pull).lag.ofQueue()
+	}
+	return 0
 }

@@ -238,7 +238,7 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 
 // applyItem takes an item of a stream to the batch.
 func (p *pull) applyItem(ctx context.Context, o *Output) error {
-	e := &o.Event
+	e, original := &o.Event, o.Event.Data
 	if e.Type == sse.TypeGap && (e.Topic == "" || p.address(e) != "") {
 		p.bases.gap(p.address(e))
 	} else if e.Type == sse.TypeEnd {
@@ -249,7 +249,7 @@ func (p *pull) applyItem(ctx context.Context, o *Output) error {
 		return err
 	}
 	if isBare { // its base stays, as the key's last whole value
-		err := p.deliver(ctx, e)
+		err := p.deliver(ctx, e, original)
 		p.batch.doubt(p.address(e), e.Key)
 		return err
 	}
@@ -259,7 +259,7 @@ func (p *pull) applyItem(ctx context.Context, o *Output) error {
 	if o.Kind != OutputItem {
 		return p.applyOne(ctx, o)
 	}
-	return p.deliver(ctx, e)
+	return p.deliver(ctx, e, original)
 }
 
 // applyLoss reports a loss, and keeps later patches from building on it.

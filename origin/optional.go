@@ -127,6 +127,9 @@ type messagingPlan interface {
 // A reader is a Reader, with what it can do beyond that interface. A field is nil if it cannot.
 type reader struct {
 	Reader
+	readerState // after the read that the pull has got to
+
+	ahead     aheadReader
 	backlog   backlogReader
 	counter   countingReader
 	framing   framingReader
@@ -151,10 +154,18 @@ func readerOf(r Reader) reader {
 	o.recording, _ = r.(replayingReader)
 	o.sender, _ = r.(sendingReader)
 	o.duplex, _ = r.(duplexReader)
+	if ahead, ok := r.(aheadReader); ok && ahead.MayReadAhead() {
+		o.ahead = ahead
+	}
+	o.readerState = o.describe()
 	return o
 }
 
-func (r reader) isWaiting() bool { return r.waits != nil && r.waits.Waiting() }
+type aheadReader interface {
+	// MayReadAhead reports whether Next may be called again before the messages so far are committed.
+	// If it is false before the first Next, it is not asked again. Otherwise Send may be called while Next waits.
+	MayReadAhead() bool
+}
 
 type backlogReader interface {
 	// Behind reports whether the origin had more messages than Next last returned.

@@ -51,6 +51,9 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 		observe(*m)
 	}
 	p.interpreted = false
+	if p.source.EventTime != nil {
+		p.untimed = m.Data
+	}
 	p.outputs = p.withoutUnsubscribed(p.interpret(ctx, p.outputs[:0], m))
 	if err := p.checkID(ctx, m, p.outputs); err != nil {
 		return err
@@ -159,7 +162,7 @@ func (p *pull) applyOne(ctx context.Context, o *Output) error {
 		if err := p.flush(ctx); err != nil { // earlier events must not end the suspicion
 			return err
 		}
-		if p.caller.session.Reported() || p.reader.isWaiting() {
+		if p.caller.session.Reported() || p.reader.isWaiting {
 			return o.Err
 		}
 		if p.health.Suspect(o.Err) && p.source.mayWarn() {

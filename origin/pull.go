@@ -55,7 +55,7 @@ func (s *Source) newPull(topic string, urls []string, from *continuity.Machine, 
 		urls:   urls,
 		log:    s.Logger.With("feed", s.Name),
 		level:  slog.LevelInfo,
-		lag:    new(lag), // nobody reads it
+		lag:    new(lag),
 		pause:  after,
 		polls:  polls{restated: map[string]time.Time{}},
 		losses: newLosses(),
@@ -213,6 +213,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	if err := p.beginKeys(ctx); err != nil {
 		return err
 	}
+	p.lag.connecting()
 	metrics := p.source.Metrics
 	began, resume := time.Now(), p.continuity.Request()
 	p.caller.cursor, p.hasMessages, p.waited = resume, false, 0
@@ -247,11 +248,13 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	if _, isHTTP := p.source.transport.(HTTPStream); isHTTP {
 		p.health.Awaited(awaited)
 	}
+	stopReading := p.startReading(connection, disconnect)
 	err = p.read(ctx, connection, opening)
+	stopReading()
 	if isInterrupted := opening.finish(err, p.wasCutShort); isInterrupted {
 		p.wasCutShort, p.everOpen = true, wasOpen
 	}
-	if p.reader.isWaiting() {
+	if p.reader.isWaiting {
 		p.health.Stalled(health.LoginFailed)
 	}
 	p.health.Progressed(p.progressOf(resume, err))

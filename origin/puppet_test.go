@@ -95,9 +95,11 @@ func (s *puppetStream) Open() *puppetStream {
 	return s
 }
 
-// Send sends text as it is, and returns when it was read.
+// Send sends text as it is, and returns when it was read. What came before is committed by then, unless
+// that commit takes time. So the scheduler does not decide what is committed together.
 func (s *puppetStream) Send(text string) *puppetStream {
 	s.t.Helper()
+	synctest.Wait()
 	if _, err := io.WriteString(s.w, text); err != nil {
 		s.t.Fatalf("send %q: %v", text, err)
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"time"
 
+	"freshet/origin/internal/health"
+	"freshet/origin/internal/queue"
 	"freshet/origin/sse"
 )
 
@@ -13,6 +15,11 @@ import (
 //
 // A Reader of a log should also have the method Behind() bool, which reports whether the origin had
 // more messages than Next last returned. It tells the Source where the backlog behind a gap ends.
+//
+// A Reader should also have the method MayReadAhead() bool, which is called first, and then after each Next.
+// While it returns true, the Source calls Next again during a commit, on another goroutine, and commits together all
+// that has come meanwhile. The events must then stay valid, and Next must return when its context ends. Without that
+// method the Source commits the events before it calls Next again, so each call costs a round trip between relays.
 type Reader interface {
 	// Next waits for the next event, and returns it with those that have already come after it, a few hundred events at
 	// most. They are committed together.
@@ -29,101 +36,150 @@ type Reader interface {
 	Close()
 }
 
+// Limits of a batch, which is what the pull commits together. It has at least one read.
+const (
+	// A batch is as large as the last commit's speed would carry in batchCommitTime, within these limits. So
+	// a commit over a slow link ends before the cluster gives it up, and the connection is read meanwhile.
+	batchCommitTime = 2 * time.Second
+	minBatchBytes   = 512 << 10
+	maxBatchBytes   = queue.MaxBytes / 2
+
+	maxBatchEvents = 1 << 15                // a topic's owner recognizes the repeats of several such batches
+	maxBatchTime   = 250 * time.Millisecond // for a mapping or a transform, while viewers get nothing
+)
+
 // read delivers the messages of a connection until it ends. Commits run under ctx, so that the end
 // of the connection leaves none in doubt.
 func (p *pull) read(ctx, connection context.Context, opening *opening) error {
-	r := p.reader
 	p.followReader() // a log knows its place before the first message
-	for {
-		behind := r.backlog != nil && r.backlog.Behind()
-		p.lag.wait()
-		messages, err := p.next(ctx, connection)
-		waited := p.lag.got()
-		if err != nil {
-			return cmp.Or(context.Cause(connection), err)
+	for maxBytes := minBatchBytes; ; {
+		// Wait for the origin, unless it has sent more during the last commit.
+		idleFrom := time.Now()
+		p.awaitRead(ctx, connection)
+		began := time.Now()
+		p.fetches.waitedFor(began.Sub(idleFrom))
+		if first, _ := p.queue.Peek(); first.err != nil {
+			p.reader.readerState = first.state
+			return cmp.Or(context.Cause(connection), first.err)
+		}
+		if p.reader.ahead != nil && ctx.Err() != nil { // a successor asks the origin again
+			return context.Cause(ctx)
 		}
 		opening.noteReceived()
 		p.health.Received()
-		p.beginRound(messages, waited)
-		p.fetches.waitedFor(waited)
-		if !behind {
-			p.caughtUp(waited)
-		}
-		size := r.received(messages)
-		p.source.Metrics.bytes.Add(float64(size))
-		for i := range messages {
-			if err := p.receive(ctx, &messages[i]); err != nil {
-				return err
-			}
-			p.passedID = cmp.Or(messages[i].ID, p.passedID)
-		}
-		if err := p.checkBareID(ctx); err != nil {
+
+		// Turn what is waiting into one batch, and commit that.
+		bytes, isHeard, err := p.gather(ctx, maxBytes, began.Add(maxBatchTime))
+		if err != nil {
 			return err
 		}
-		p.followReader() // an id can come without a message
-		p.noteAccepted()
 		if err := p.flush(ctx); err != nil {
 			return err
 		}
+		p.queue.Done()
+		maxBytes = nextBatchBytes(bytes, time.Since(began))
+
 		// A gap alone says nothing of what follows it.
-		if r.backlog != nil && !r.backlog.Behind() && p.losses.open.len() > 0 {
-			p.caughtUp(backlogPause)
+		if p.reader.backlog != nil && !p.reader.isBehind && p.losses.open.len() > 0 {
+			if err := p.caughtUp(ctx, backlogPause); err != nil {
+				return err
+			}
 		}
-		p.health.Handled(size > 0, p.fetches.catchUpTime())
-		opening.noteCommitted(&r)
+		next, hasNext := p.queue.Peek()
+		isBusy := hasNext && next.err == nil
+		p.health.Handled(health.Batch{Arrived: p.arrived, IsHeard: isHeard, HasNext: isBusy, CatchUp: p.fetches.catchUpTime()})
+		if !isBusy || !opening.includes(next.arrived) {
+			opening.noteCommitted(p.reader.isInMessage)
+		}
 	}
 }
 
-// beginRound is called after each read. What a connection begins with belongs to the round of its opening, so
-// that a loss which both the relay and the origin notice gets one gap.
-func (p *pull) beginRound(messages []sse.Event, waited time.Duration) {
-	if p.hasMessages && p.passedType != sse.TypeOpen || waited >= backlogPause {
+// nextBatchBytes returns the limit of a batch, after one of so many bytes has taken that long.
+func nextBatchBytes(bytes int, took time.Duration) int {
+	carried := float64(bytes) * batchCommitTime.Seconds() / max(took, time.Microsecond).Seconds()
+	return int(min(max(carried, minBatchBytes), maxBatchBytes))
+}
+
+// gather adds the reads that are waiting to the batch, up to its limits or the end of the connection. It
+// returns their size in the queue, and whether the origin has sent anything in them.
+func (p *pull) gather(ctx context.Context, maxBytes int, until time.Time) (bytes int, isHeard bool, err error) {
+	for i := range p.queue.Waiting() {
+		if next, _ := p.queue.Peek(); next.err != nil {
+			break
+		}
+		r, size := p.queue.Take()
+		p.beginRound(&r, i == 0)
+		if err := p.receiveRead(ctx, &r); err != nil {
+			return bytes, isHeard, err
+		}
+		bytes += size
+		isHeard = isHeard || r.received > 0
+		if bytes >= maxBytes || p.batch.events >= maxBatchEvents || time.Now().After(until) {
+			break
+		}
+	}
+	return bytes, isHeard, nil
+}
+
+// receiveRead takes the messages of one read to the batch.
+func (p *pull) receiveRead(ctx context.Context, r *read) error {
+	if !p.reader.isBehind {
+		if err := p.caughtUp(ctx, r.waited); err != nil {
+			return err
+		}
+	}
+	p.reader.readerState, p.arrived = r.state, r.arrived
+	p.source.Metrics.bytes.Add(float64(r.received))
+	for i := range r.messages {
+		if err := p.receive(ctx, &r.messages[i]); err != nil {
+			return err
+		}
+		p.passedID = cmp.Or(r.messages[i].ID, p.passedID)
+	}
+	if err := p.checkBareID(ctx); err != nil {
+		return err
+	}
+	p.followReader() // an id can come without a message
+	p.noteAccepted()
+	return nil
+}
+
+// beginRound is called for each read. A round is a batch, or what follows a pause of the origin. What a connection
+// begins with belongs to the round of its opening, so that a loss which both the relay and the origin notice gets one gap.
+func (p *pull) beginRound(r *read, beginsBatch bool) {
+	followsOpening := !p.hasMessages || p.passedType == sse.TypeOpen
+	if beginsBatch && !followsOpening || r.waited >= backlogPause {
 		p.losses.round++
 	}
 	if !p.continuity.IsBehind() {
 		p.stored = nil
 	}
-	p.waited += waited
-	if len(messages) > 0 {
-		p.hasMessages, p.passedType = true, messages[len(messages)-1].Type
+	p.waited += r.waited
+	if len(r.messages) > 0 {
+		p.hasMessages, p.passedType = true, r.messages[len(r.messages)-1].Type
 	}
 }
 
-// nextWithGaps is Reader.Next while gaps are owed. In next, its closure would cost each read allocations.
-func (p *pull) nextWithGaps(ctx, connection context.Context) (messages []sse.Event, err error) {
-	r := p.reader
-	p.call(ctx, func(*caller) { messages, err = r.Next(connection) })
-	return messages, err
-}
-
-// next waits for the connection's next messages.
-func (p *pull) next(ctx, connection context.Context) (messages []sse.Event, err error) {
+// awaitRead returns when the queue has a read.
+func (p *pull) awaitRead(ctx, connection context.Context) {
 	p.caller.cursor = p.continuity.Cursor()
 	p.repeatGapsIfDue(ctx)
 	switch {
 	case p.keys != nil:
-		messages, err = p.nextWithKeys(ctx, connection)
+		p.awaitReadWithKeys(ctx, connection)
 	case len(p.losses.repeats.owed) > 0:
-		messages, err = p.nextWithGaps(ctx, connection)
+		p.awaitReadInCall(ctx, connection)
 	default:
-		messages, err = p.reader.Next(connection)
+		p.reader.fill(connection, p.queue)
 		p.saveWait()
 	}
 	if p.source.can.Poll > 0 {
 		p.noteRequest()
 	}
-	return messages, err
 }
 
-// received returns how many bytes the last call of Next has read, with framing where that is known.
-func (r reader) received(messages []sse.Event) (bytes int) {
-	if r.counter != nil {
-		return r.counter.received()
-	}
-	for i := range messages {
-		if !messages[i].Control() {
-			bytes += len(messages[i].Data)
-		}
-	}
-	return bytes
+// awaitReadInCall sees to gaps and keys while it waits. In awaitRead, its closure would cost each read allocations.
+func (p *pull) awaitReadInCall(ctx, connection context.Context) {
+	r, q := p.reader, p.queue
+	p.call(ctx, func(*caller) { r.fill(connection, q) })
 }

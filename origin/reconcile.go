@@ -116,7 +116,7 @@ func (s State) withoutOutdated(items []sse.Event) State {
 // reconcileDocument publishes an unmapped response as a snapshot, if it has changed.
 func (p *pull) reconcileDocument(topic string, document sse.Event, state State) {
 	if !sameValue(state.values()[""], document) {
-		p.add(topic, document)
+		p.addPolled(topic, document)
 		p.batch.restate(topic, Restatement{Snapshot: true})
 	}
 }
@@ -126,7 +126,7 @@ func (p *pull) reconcileList(topic string, items []sse.Event, state State) {
 	seen := p.polledBefore(topic, len(items), state)
 	for _, e := range items {
 		if !seen[string(wireForm(e))] {
-			p.add(topic, e)
+			p.addPolled(topic, e)
 		}
 	}
 }
@@ -189,7 +189,7 @@ func (p *pull) reconcileKeys(topic string, items []sse.Event, state State, scope
 		Key: func(e sse.Event) string { return e.Key }, Unchanged: sameValue, Removal: removal,
 	}.Events()
 	for _, e := range changes {
-		p.add(topic, e)
+		p.addPolled(topic, e)
 	}
 	if state.Partial && len(last) == 0 && !shared {
 		p.restateEmpty(topic, state)

@@ -105,7 +105,7 @@ func (p *pull) reconcileChanges(topic string, items []sse.Event, state State, sc
 		if hasExpired && sameValue(before, e) {
 			p.addRevived(topic, e)
 		} else {
-			p.add(topic, e)
+			p.addPolled(topic, e)
 		}
 		state.Events = append(state.Events, e)
 	}

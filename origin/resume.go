@@ -61,7 +61,7 @@ func (p *pull) checkProof(ctx context.Context) {
 
 // noteAccepted makes the next connection without an id a loss, if this one could bring events.
 func (p *pull) noteAccepted() {
-	if !p.continuity.IsConnected() && !p.reader.isWaiting() && !p.keys.isIdle() {
+	if !p.continuity.IsConnected() && !p.reader.isWaiting && !p.keys.isIdle() {
 		p.continuity.Accepted()
 		p.saveBookmark()
 	}
@@ -109,7 +109,7 @@ const echoTime = 5 * time.Second
 // sure and drop it, but it must not pass for a sign of life.
 func (p *pull) isEcho(ctx context.Context, id string, outputs []Output) bool {
 	isOld := id == p.caller.cursor || p.continuity.IsBehind()
-	if !isOld || p.echoUntil.IsZero() || time.Now().After(p.echoUntil) { // most messages do not read the clock
+	if !isOld || p.echoUntil.IsZero() || p.arrived.After(p.echoUntil) {
 		return false
 	}
 	return p.recognize(ctx, outputs, true) != continuity.New
@@ -117,7 +117,7 @@ func (p *pull) isEcho(ctx context.Context, id string, outputs []Output) bool {
 
 // checkBareID is checkID for an id that has come without a message, at the end of a read.
 func (p *pull) checkBareID(ctx context.Context) error {
-	id := p.reader.Place()
+	id := p.reader.place
 	if id == p.passedID || id == p.continuity.Cursor() {
 		return nil
 	}

@@ -17,12 +17,13 @@ import (
 	"golang.org/x/time/rate"
 
 	"freshet/origin/internal/continuity"
+	"freshet/origin/internal/queue"
 	"freshet/origin/internal/steady"
 	"freshet/origin/sse"
 )
 
-// A Sink takes the events of a Source. For each topic there is one call at a time. During a call, the Source reads no
-// more from the connection that brought the events. Other connections continue.
+// A Sink takes the events of a Source. For each topic there is one call at a time. During a call, the Source reads on,
+// up to a bound; the next call has the events that have come meanwhile.
 //
 // A Sink that can recognise repeats which the Log does not know may have a method ExpectRepeats(topic string). It is
 // called when the next events of the topic may be such repeats.
@@ -104,6 +105,8 @@ type Source struct {
 	Skip []string
 	// Snapshot is the type of the events that replace all before them. It needs a Store.
 	Snapshot string
+	// EventTime reads the time of each item, for EventDelay. It changes no event; can be nil.
+	EventTime EventTime
 	// SharedKeys says that another feed writes keys of the same form to the same topics. A poll or a
 	// snapshot then removes only keys that this pull has published.
 	SharedKeys bool
@@ -178,7 +181,8 @@ type Source struct {
 	// Throttle keeps the origin's Retry-After. Share it with the Source that replaces this one; nil = one of its own.
 	Throttle *Throttle
 	// Health is called with nil when a pull begins to work, and with the cause whenever it fails or
-	// stops. topic is "" for a feed of many topics. It must not block; can be nil.
+	// stops. That includes a Lag of over five seconds, until it is under one; the error then has a method
+	// Late() bool. topic is "" for a feed of many topics. It must not block; can be nil.
 	Health func(topic string, err error)
 	// Dropped is told why a message or an item did not become an event; can be nil.
 	Dropped func(why error)
@@ -192,7 +196,7 @@ type Source struct {
 	names, prefixes []string     // of the topics that Run writes to
 	warned          atomic.Int64 // when mayWarn last agreed, by steady.Now
 	lastEvent       atomic.Int64 // see EventAge; by steady.Now
-	following       sync.Map     // the health.Monitor of each topic that is followed
+	following       sync.Map     // the pull of each topic that is followed
 	explained       sync.Map     // when each kind of drop was last logged
 
 	once     sync.Once
@@ -201,6 +205,8 @@ type Source struct {
 	isPrompt bool    // Retry was not set
 	demand   *demand // for the topics of Template
 	lag      lag     // for Run
+	budget   queue.Budget
+	delays   eventDelays
 
 	fetchLimiter *rate.Limiter
 	optional     optionals
@@ -225,8 +231,8 @@ func (s *Source) RunFrom(ctx context.Context, from Bookmark) error {
 	if s.Template != "" {
 		return fmt.Errorf("origin: feed %s has a template: its topics are followed one by one", s.Name)
 	}
-	s.lag.begin()
-	defer s.lag.end()
+	s.lag.connecting()
+	defer s.lag.rest()
 	silence := silenceSince(from.LastEvent)
 	s.lastEvent.Store(steady.Now() - int64(silence))
 	p := s.newPull(s.Topic, s.URLs, s.start(ctx, s.Topic, from, continuity.Stored{}), pause{}, silence)

@@ -138,19 +138,6 @@ func TestSourceStall(t *testing.T) {
 	})
 }
 
-// While the sink takes its time the origin is not called silent.
-func TestSourceSlowSink(t *testing.T) {
-	l := newLedger()
-	l.fail = func(string, sse.Event) error { time.Sleep(10 * time.Minute); return nil }
-	story(t, func(t *testing.T, o *puppetOrigin, _ *ledger, s *Source) {
-		c := o.WantRequest("").Open().Event("1", "a").Event("2", "b").Event("3", "c")
-		time.Sleep(10*time.Minute + 20*time.Second)
-		l.Want(t, "t 1 a", "t 2 b", "t 3 c")
-		o.WantNone(10 * time.Second)
-		c.Cut()
-	}, func(s *Source) { s.Sink = l })
-}
-
 func TestSourceRetriesAfterFailures(t *testing.T) {
 	m := NewMetrics(nil)
 	story(t, func(t *testing.T, o *puppetOrigin, l *ledger, s *Source) {

@@ -102,7 +102,7 @@ func (p *pull) statesFrom(ctx context.Context, topics []string, read func(contex
 
 // concurrently calls do with 0 to n-1, in a bounded number of goroutines.
 func concurrently(n int, do func(i int)) {
-	const maxGoroutines = 1024
+	const maxGoroutines = 4096 // each further round costs a commit's round trips
 	var next atomic.Int64
 	work := func() {
 		for i := int(next.Add(1)); i <= n; i = int(next.Add(1)) {

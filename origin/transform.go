@@ -103,7 +103,7 @@ func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Outpu
 	var fetch PageFunc
 	if pages := p.reader.pages; pages != nil && p.source.can.Poll > 0 {
 		fetch = func(base, link string) (address string, body []byte, err error) {
-			p.call(ctx, func(*caller) { address, body, err = pages.Page(ctx, base, link) })
+			p.callForMessage(ctx, func(*caller) { address, body, err = pages.Page(ctx, base, link) })
 			if observe := p.source.Observe; observe != nil && err == nil {
 				observe(sse.Event{Data: body})
 			}
@@ -150,7 +150,7 @@ func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Outpu
 
 // followReader moves the cursor to the Reader's place, unless a Transform keeps it.
 func (p *pull) followReader() {
-	if place := p.reader.Place(); p.source.Transform == nil || !p.ownCursor && place != "" {
+	if place := p.reader.place; p.source.Transform == nil || !p.ownCursor && place != "" {
 		p.follow(place)
 	}
 }

@@ -144,6 +144,12 @@ func (c *chunks) next() ([]byte, error) {
 	return c.buffer[:c.size], nil
 }
 
+// MayReadAhead is true only for a response, since another body's Read need not end with the connection's context.
+func (c *chunks) MayReadAhead() bool {
+	_, isResponse := c.body.(*connection)
+	return isResponse
+}
+
 func (c *chunks) received() int { return c.size }
 
 // resumedAt also reads the name that Mercure gives the header since its version 1.

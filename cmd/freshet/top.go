@@ -31,7 +31,8 @@ DELAY is the mean latency from commit to delivery; a region has that of its slow
 much is in use of limits.connections or limits.subscribers, whichever is fuller. STATE names what is
 wrong: lost, no response, late (by a second or more), or nearly full (from 80%).
 
-LAG is how long a feed has been behind its origin.
+LAG is how long a feed's oldest message has waited for its commit, or the feed for a connection.
+EVENT DELAY is the age of its newest items at their commit, if it has event_time.
 
 A costly client sends requests that search much and return little. CPU is the excess work as a
 percentage of one core, over about ten seconds. Beyond limits.address_share the client is throttled.
@@ -108,7 +109,7 @@ func describeTop(before, now node.Censuses) string {
 		topics = append(topics, fmt.Sprintf("%s\t%s\t%.1f", t.name, thousands(uint64(t.viewers)), t.events))
 	}
 	table("TOPIC\tVIEWERS\tEVENTS/S", topics)
-	table("FEED\tLAG\tREAD BY", feedRows(pulled))
+	table("FEED\tLAG\tEVENT DELAY\tREAD BY", feedRows(pulled))
 
 	var slow []push.Slow
 	at := map[push.Slow]string{}
@@ -179,19 +180,31 @@ type pulledFeed struct {
 	relay string
 }
 
-// feedRows lists feeds, those that lag most first.
+// feedRows lists feeds, those that are latest first.
 func feedRows(all []pulledFeed) (rows []string) {
 	slices.SortFunc(all, func(a, b pulledFeed) int {
-		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Feed, b.Feed), cmp.Compare(a.relay, b.relay))
+		return cmp.Or(cmp.Compare(b.lateness(), a.lateness()), cmp.Compare(a.Feed, b.Feed), cmp.Compare(a.relay, b.relay))
 	})
 	for _, f := range all[:min(node.TopLines, len(all))] {
 		lag := seconds(f.Lag, time.Second/10).String()
 		if f.Topics > 0 { // of a template
-			lag = count(f.Topics, "topic")
+			lag += ", " + count(f.Topics, "topic")
 		}
-		rows = append(rows, fmt.Sprintf("%s\t%s\t%s", f.Feed, lag, f.relay))
+		delay := "-"
+		if f.EventDelay != nil {
+			delay = seconds(*f.EventDelay, time.Second/10).String()
+		}
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", f.Feed, lag, delay, f.relay))
 	}
 	return rows
+}
+
+// lateness returns the seconds by which the feed's viewers are late, as far as that is known.
+func (f pulledFeed) lateness() float64 {
+	if f.EventDelay == nil {
+		return f.Lag
+	}
+	return max(f.Lag, *f.EventDelay)
 }
 
 // rateBetween returns a function that tells how much a count grew a second. It is 0 for a relay that is new, or was restarted.

@@ -160,11 +160,16 @@ func (t *traceText) feed(f trace.Feed, complete bool) {
 		t.row("status", "unknown")
 	case f.Status == "up":
 		t.row("status", "up, lag %v", f.Lag)
+	case f.IsLate:
+		t.row("status", "down for %v, lag %v", f.DownFor, f.Lag)
 	default:
 		t.row("status", "%s for %v", f.Status, f.DownFor)
 	}
 	if f.Error != "" {
 		t.row("error", "%s", f.Error)
+	}
+	if f.EventDelay != nil {
+		t.row("event delay", "%v", *f.EventDelay)
 	}
 	if f.Demand != "" {
 		t.row("demand", "%s", f.Demand)

@@ -107,6 +107,9 @@ func (r *reader) Next(ctx context.Context) (events []sse.Event, err error) {
 // Behind reports whether the stream had more records than Next has returned.
 func (r *reader) Behind() bool { return r.behind }
 
+// MayReadAhead is an optional method of origin.Reader.
+func (*reader) MayReadAhead() bool { return true }
+
 // Place returns the place where another reader can continue.
 func (r *reader) Place() string { return r.place.String() }
 

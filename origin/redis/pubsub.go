@@ -9,19 +9,20 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"freshet/origin"
-	"freshet/origin/internal/queue"
+	"freshet/origin/internal/blocking"
 	"freshet/origin/mapping"
 	"freshet/origin/sse"
 )
 
-// A subscription reads channels. It owns two goroutines until Close.
+// A subscription reads channels. It owns one goroutine until Close.
 type subscription struct {
-	*queue.Queue
+	*blocking.Reader
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-func subscribe(ctx context.Context, cancel context.CancelFunc, server *server, channels []string, prefix string, maxBytes int) (origin.Reader, error) {
+// subscribe takes the context of Dial as dialed, and one below it that cancel ends.
+func subscribe(dialed, ctx context.Context, cancel context.CancelFunc, server *server, channels []string, prefix string, maxBytes int) (origin.Reader, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	pubsub := server.Subscribe(ctx)
 	context.AfterFunc(ctx, func() { pubsub.Close() })
@@ -38,12 +39,16 @@ func subscribe(ctx context.Context, cancel context.CancelFunc, server *server, c
 		return nil, err
 	}
 	server.reads.quiet.Store(int64(server.checkInterval() - linkInterval))
-	s := &subscription{Queue: queue.New(), cancel: cancel}
-	s.running.Go(func() { fail(keepAlive(ctx, server, pubsub)) })
-	s.running.Go(func() {
-		fail(s.pump(ctx, pubsub, prefix, maxBytes))
-		s.Fail(context.Cause(ctx))
+	var last redis.Message
+	s := &subscription{cancel: cancel}
+	s.Reader = blocking.NewReader(dialed, func() (sse.Event, error) {
+		if err := receive(ctx, pubsub, &last); err != nil {
+			fail(err)
+			return sse.Event{}, context.Cause(ctx)
+		}
+		return origin.Unpack(sse.Event{Topic: topicOf(last.Channel, prefix), Data: []byte(last.Payload)}, maxBytes), nil
 	})
+	s.running.Go(func() { fail(keepAlive(ctx, server, pubsub)) })
 	return s, nil
 }
 
@@ -63,8 +68,8 @@ func keepAlive(ctx context.Context, server *server, pubsub *redis.PubSub) (err e
 	return err
 }
 
-func (s *subscription) pump(ctx context.Context, pubsub *redis.PubSub, prefix string, maxBytes int) error {
-	var last redis.Message
+// receive replaces last with the next message.
+func receive(ctx context.Context, pubsub *redis.PubSub, last *redis.Message) error {
 	for {
 		reply, err := pubsub.Receive(ctx)
 		if err != nil && !redis.IsPermissionError(err) { // a refused PING is a sign of life too
@@ -75,8 +80,8 @@ func (s *subscription) pump(ctx context.Context, pubsub *redis.PubSub, prefix st
 		if !ok || m.Channel == last.Channel && m.Pattern != last.Pattern && m.Payload == last.Payload {
 			continue
 		}
-		last = *m
-		s.Put(ctx, origin.Unpack(sse.Event{Topic: topicOf(m.Channel, prefix), Data: []byte(m.Payload)}, maxBytes))
+		*last = *m
+		return nil
 	}
 }
 
@@ -90,6 +95,9 @@ func topicOf(channel, prefix string) string {
 	}
 	return prefix + mapping.Escape(channel)
 }
+
+// MayReadAhead is an optional method of origin.Reader.
+func (*subscription) MayReadAhead() bool { return true }
 
 func (*subscription) Place() string { return "" }
 

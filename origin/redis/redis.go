@@ -157,6 +157,7 @@ func (t *Transport) Dial(ctx context.Context, r origin.Request) (reader origin.R
 	shared := new(reads)
 	options.Dialer = dialer(secure, shared)
 	client := &server{Client: redis.NewClient(options), idleCheck: to.idleCheck, reads: shared}
+	dialed := ctx
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { client.Close() }) // a context alone interrupts no read
 	if err := client.checkLink(ctx, 0); err != nil {
@@ -166,7 +167,7 @@ func (t *Transport) Dial(ctx context.Context, r origin.Request) (reader origin.R
 	if t.stream {
 		reader, err = openStream(ctx, cancel, client, to.stream, r)
 	} else {
-		reader, err = subscribe(ctx, cancel, client, to.channels, t.config.Prefix, r.MaxMessage)
+		reader, err = subscribe(dialed, ctx, cancel, client, to.channels, t.config.Prefix, r.MaxMessage)
 	}
 	if err != nil {
 		cancel()

@@ -72,6 +72,9 @@ func (s *streamReader) Place() string { return s.at.String() }
 // Behind reports whether the stream had more entries than Next has returned.
 func (s *streamReader) Behind() bool { return s.behind }
 
+// MayReadAhead is an optional method of origin.Reader.
+func (*streamReader) MayReadAhead() bool { return true }
+
 func (s *streamReader) Close() { s.cancel() }
 
 func (s *streamReader) Next(ctx context.Context) ([]sse.Event, error) {

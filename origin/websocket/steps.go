@@ -22,8 +22,8 @@ const (
 	heldOverhead = 128              // counted for each of them
 )
 
-// A script is the progress of a connection through its steps. They run on the goroutine that takes the
-// messages, so what a transform sends in reply to an awaited message precedes the next step.
+// A script is the progress of a connection through its steps. They run within Next, so what a
+// transform sends in reply to an awaited message precedes the next step; see MayReadAhead.
 type script struct {
 	steps       []Step // with their placeholders replaced
 	dropAwaited bool
@@ -33,7 +33,6 @@ type script struct {
 	deadline time.Time // of the current wait or pause
 
 	held       []sse.Event // messages that Dial has taken
-	unread     []sse.Event // messages that came behind an awaited one
 	reply      []byte      // of the messages during a wait, the one most likely to say why it fails
 	complained bool
 }
@@ -58,6 +57,10 @@ func (s *script) Waiting() bool {
 
 // HasSteps reports whether a step is still to end. The subscriptions of an origin.KeyPlan follow the last.
 func (s *script) HasSteps() bool { return s.step < len(s.steps) }
+
+// MayReadAhead is false from an awaited message until the step after its wait, which must follow a
+// transform's reply.
+func (s *script) MayReadAhead() bool { return s.matched <= s.step }
 
 // start runs the first steps. Without a transform it also runs all waits, and holds their messages, so
 // that a refused login publishes nothing.
@@ -120,7 +123,7 @@ func (c *connection) runSteps() error {
 
 var errDue = errors.New("the step's time is over")
 
-// advance runs the steps that are due, and returns the messages up to the next awaited one. It returns
+// advance runs the steps that are due, and returns the next message. It returns
 // none when a pause, the last wait or the last step has ended.
 func (c *connection) advance(ctx context.Context) (messages []sse.Event, err error) {
 	waited, hadSteps := c.Waiting(), c.HasSteps()
@@ -135,9 +138,7 @@ func (c *connection) advance(ctx context.Context) (messages []sse.Event, err err
 		ctx, cancel = context.WithDeadlineCause(ctx, c.deadline, errDue)
 		defer cancel()
 	}
-	if messages, c.unread = c.unread, nil; len(messages) == 0 {
-		messages, err = c.queue.Next(ctx)
-	}
+	messages, err = c.messages.Next(ctx)
 	switch {
 	case err == errDue:
 		return nil, nil
@@ -146,35 +147,32 @@ func (c *connection) advance(ctx context.Context) (messages []sse.Event, err err
 	case err != nil:
 		return nil, c.stepError(err)
 	}
-	return c.await(messages)
+	return c.await(messages[0])
 }
 
 // complaint finds a refusal that fail does not describe, among data and heartbeats.
 var complaint = regexp.MustCompile(`(?i)error|fail|invalid|unknown|denied|reject|refus|unauthori|forbid|exceed|not found`)
 
-// await cuts messages behind the awaited one. That may come during a pause before its wait.
-func (c *connection) await(messages []sse.Event) ([]sse.Event, error) {
+// await looks at a message that may be the awaited one, and returns it unless it is dropped. It may come during
+// a pause before its wait.
+func (c *connection) await(m sse.Event) ([]sse.Event, error) {
 	next := max(c.step, c.matched)
 	for next < len(c.steps) && c.steps[next].Pause > 0 {
 		next++
 	}
-	for i, m := range messages {
-		if err := c.request.Failure(m.Data); err != nil {
-			c.reply = nil
-			return nil, c.stepError(err)
-		}
-		if next < len(c.steps) && c.steps[next].Wait != "" && m.Type == "" && bytes.Contains(m.Data, []byte(c.steps[next].Wait)) {
-			c.matched, c.unread, c.reply, c.complained = next+1, messages[i+1:], nil, false
-			if c.dropAwaited {
-				return messages[:i], nil
-			}
-			return messages[:i+1], nil
-		}
-		if complains := complaint.Match(m.Data[:min(len(m.Data), 1000)]); complains || !c.complained {
-			c.reply, c.complained = m.Data, complains
-		}
+	if err := c.request.Failure(m.Data); err != nil {
+		c.reply = nil
+		return nil, c.stepError(err)
 	}
-	return messages, nil
+	if next < len(c.steps) && c.steps[next].Wait != "" && m.Type == "" && bytes.Contains(m.Data, []byte(c.steps[next].Wait)) {
+		c.matched, c.reply, c.complained = next+1, nil, false
+		if c.dropAwaited {
+			return nil, nil
+		}
+	} else if complains := complaint.Match(m.Data[:min(len(m.Data), 1000)]); complains || !c.complained {
+		c.reply, c.complained = m.Data, complains
+	}
+	return []sse.Event{m}, nil
 }
 
 // stepError names the step by its number, since its text may be secret.

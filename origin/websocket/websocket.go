@@ -4,8 +4,8 @@
 // feed: a gzip file is inflated, and other binary data is a loss. A WebSocket has no ids and no
 // replay, so a reconnect is a gap unless a transform keeps a cursor.
 //
-// A connection owns one goroutine that reads, one that pings, and one for each repeated text. Close
-// waits for them.
+// A connection owns one goroutine that pings, and one for each repeated text. Close waits for them.
+// The provider's pings are answered while Next waits.
 package websocket
 
 import (
@@ -24,7 +24,7 @@ import (
 	"github.com/coder/websocket"
 
 	"freshet/origin"
-	"freshet/origin/internal/queue"
+	"freshet/origin/internal/blocking"
 	"freshet/origin/sse"
 )
 
@@ -56,13 +56,14 @@ func (t *Transport) Dial(ctx context.Context, r origin.Request) (origin.Reader, 
 	if err != nil {
 		return nil, err
 	}
-	c := &connection{request: r, queue: queue.New(), script: steps}
+	c := &connection{request: r, script: steps}
+	c.messages = blocking.NewReader(ctx, c.receive)
 	ctx, c.cancel = context.WithCancelCause(ctx)
 	c.ctx, c.idle = ctx, time.AfterFunc(r.IdleTimeout, func() { c.cancel(errIdle) })
 	if err = c.dial(ctx); err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 	} else {
-		c.running.Go(func() { c.pump(ctx) })
+		c.idle.Stop()
 		c.repeat(ctx, r.IdleTimeout/3, func() error { return c.ping(ctx) })
 		if err = c.start(ctx); err != nil {
 			err = acceptedError{err}
@@ -87,15 +88,16 @@ type connection struct {
 	// Static after Dial.
 	request origin.Request
 	socket  *websocket.Conn
-	queue   *queue.Queue
 	ctx     context.Context // ends with the connection
 	cancel  context.CancelCauseFunc
 	idle    *time.Timer // runs while the connection waits for the origin
 	running sync.WaitGroup
 
-	script // owned by the caller of Dial and Next
+	// Owned by the caller of Dial and Next.
+	script
+	messages *blocking.Reader
 
-	buffer bytes.Buffer // owned by pump
+	buffer bytes.Buffer // owned by receive
 }
 
 func (c *connection) dial(ctx context.Context) error {
@@ -150,21 +152,18 @@ func (c *connection) ping(ctx context.Context) error {
 	return nil
 }
 
-func (c *connection) pump(ctx context.Context) {
-	for {
-		m, err := c.read()
-		if err != nil {
-			c.queue.Fail(cmp.Or(context.Cause(ctx), err))
-			return
-		}
-		c.idle.Stop() // a slow commit is not the origin's silence
-		c.queue.Put(ctx, m)
+func (c *connection) receive() (sse.Event, error) {
+	c.idle.Reset(c.request.IdleTimeout)
+	defer c.idle.Stop() // a slow commit is not the origin's silence
+	m, err := c.read()
+	if err != nil {
+		return m, cmp.Or(context.Cause(c.ctx), err)
 	}
+	return m, nil
 }
 
 func (c *connection) read() (sse.Event, error) {
 	const keepBuffer = 64 << 10
-	c.idle.Reset(c.request.IdleTimeout)
 	kind, frames, err := c.socket.Reader(context.Background())
 	if err != nil {
 		return sse.Event{}, err

@@ -235,6 +235,7 @@ type Feed struct {
 	Login        Login         `key:"login"`
 	Demand       Demand        `key:"demand"`
 
+	EventTime       string        `key:"event_time"`       // {path} to the time that the origin gave an item; only for monitoring
 	UnmappedTimeout time.Duration `key:"unmapped_timeout"` // 0 = unmappable messages never make a stream count as down
 }
 

@@ -79,7 +79,7 @@ func TestReferenceFeedsExample(t *testing.T) {
 	socket.URL, socket.Topic, socket.MoreTopics = []string{"wss://provider.example/stocks"}, "stocks/{sym}", []string{"stocks/all"}
 	socket.Send = []Step{{Text: "login secret"}, {Wait: "welcome"}, {Pause: 250 * time.Millisecond}, {Every: 10 * time.Second, Text: "ping"}}
 	socket.Fail, socket.Each, socket.EventKey, socket.Event = map[string]string{"status": "denied"}, "data", "{sym}", "{$.type}"
-	socket.Updates = UpdatesMerge
+	socket.Updates, socket.EventTime = UpdatesMerge, "{time}"
 	transformed := defaultFeed()
 	transformed.URL, transformed.Topic = []string{"wss://provider.example/tickers?token={login.token}"}, "tickers"
 	transformed.Login = Login{"https://provider.example/session", "POST", map[string]string{"X-Api-Key": "secret"}, "scope=tickers", new(true)}

@@ -281,6 +281,7 @@ feeds: []
 #    topic: ["stocks/{sym}", stocks/all] # one or a list, with {path} into the item or {$.path} into the message
 #    event_key: "{sym}"                 # the event's key
 #    event: "{$.type}"                  # its type; unset: the SSE type
+#    event_time: "{time}"               # the origin's time of an item, as RFC 3339 or Unix time; shows a late origin
 #    max_message: 8MiB                  # a larger message is dropped, with a gap; max_event limits its items
 #    event_timeout: 0s                  # after this long without an event the feed is down, and reconnects; 0s: never
 #    unmapped_timeout: 0s               # a stream is down after this long with only unmappable messages; 0s: never

@@ -3,9 +3,6 @@ package feeds
 import (
 	"cmp"
 	"slices"
-	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"freshet/cmd/freshet/internal/keyplan"
 	"freshet/origin"
@@ -14,9 +11,11 @@ import (
 // A Census describes a feed that a relay pulls.
 type Census struct {
 	Feed   string  `json:"feed"`
-	Lag    float64 `json:"lag"`              // for how many seconds the relay has been behind the origin; 0 for templates
+	Lag    float64 `json:"lag"`              // see origin.Source.Lag; seconds
 	Topics int     `json:"topics,omitempty"` // how many topics of a template are pulled now
 	Status string  `json:"status,omitempty"` // up, connecting or down; of a template, that of its worst topic
+
+	EventDelay *float64 `json:"event_delay,omitempty"` // see origin.Source.EventDelay; seconds; nil = unknown
 
 	Demand *keyplan.Status `json:"demand,omitempty"` // nil = the feed has none
 }
@@ -25,14 +24,16 @@ type Census struct {
 func (f *Feeds) Census() []Census {
 	list := []Census{}
 	for _, source := range f.steadySources() {
-		feed := Census{Feed: source.Name, Lag: source.Lag().Seconds()}
+		feed := censusOf(source)
 		if plan := planOf(source); plan != nil {
 			feed.Demand = new(plan.Status())
 		}
 		list = append(list, feed)
 	}
 	for source, topics := range f.demand.pulled() {
-		list = append(list, Census{Feed: source.Name, Topics: topics})
+		feed := censusOf(source)
+		feed.Topics = topics
+		list = append(list, feed)
 	}
 	troubled := f.outages.statuses()
 	for i := range list {
@@ -40,6 +41,14 @@ func (f *Feeds) Census() []Census {
 	}
 	slices.SortFunc(list, func(a, b Census) int { return cmp.Compare(a.Feed, b.Feed) })
 	return list
+}
+
+func censusOf(source *origin.Source) Census {
+	feed := Census{Feed: source.Name, Lag: source.Lag().Seconds()}
+	if delay, ok := source.EventDelay(); ok {
+		feed.EventDelay = new(delay.Seconds())
+	}
+	return feed
 }
 
 // steadySources returns those that this relay pulls now.
@@ -62,7 +71,7 @@ func (o *outages) statuses() map[string]string {
 	for s, since := range o.pulled {
 		switch {
 		case since.IsZero():
-		case time.Since(since) >= outageDelay:
+		case o.isDown(s):
 			status[s.Feed] = "down"
 		case status[s.Feed] == "":
 			status[s.Feed] = "connecting"
@@ -82,39 +91,4 @@ func (d *demand) pulled() map[*origin.Source]int {
 		}
 	}
 	return count
-}
-
-// lags exports the lag and the event age of each feed that this relay pulls, and the outages that are only silence.
-type lags struct{ feeds *Feeds }
-
-var lagDesc = prometheus.NewDesc("freshet_feed_lag_seconds",
-	"For how long a feed that this relay reads has been behind its origin: without a connection, or busy with what came. 0: it waits for the next event.",
-	[]string{"feed"}, nil)
-
-var eventAgeDesc = prometheus.NewDesc("freshet_feed_event_age_seconds",
-	"The time since the last event of a feed that this relay reads, or since it reads the feed. For a template: of any of its topics here.",
-	[]string{"feed"}, nil)
-
-var silentOutagesDesc = prometheus.NewDesc("freshet_feed_silent_outages",
-	"Those of freshet_feed_outages whose origin responds, but has sent no event for event_timeout.", nil, nil)
-
-func (l lags) Describe(to chan<- *prometheus.Desc) {
-	to <- lagDesc
-	to <- eventAgeDesc
-	to <- silentOutagesDesc
-}
-
-func (l lags) Collect(to chan<- prometheus.Metric) {
-	to <- prometheus.MustNewConstMetric(silentOutagesDesc, prometheus.GaugeValue, l.feeds.outages.countSilent())
-	ages := map[string]time.Duration{} // by name, which a feed shares with its replacement during a reload
-	for _, source := range l.feeds.steadySources() {
-		to <- prometheus.MustNewConstMetric(lagDesc, prometheus.GaugeValue, source.Lag().Seconds(), source.Name)
-		ages[source.Name] = source.EventAge()
-	}
-	for source := range l.feeds.demand.pulled() {
-		ages[source.Name] = source.EventAge()
-	}
-	for feed, age := range ages {
-		to <- prometheus.MustNewConstMetric(eventAgeDesc, prometheus.GaugeValue, age.Seconds(), feed)
-	}
 }

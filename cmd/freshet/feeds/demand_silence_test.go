@@ -1,6 +1,7 @@
 package feeds
 
 import (
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -199,7 +200,7 @@ func (o *puppetOrigin) serveFrozen(first string) {
 		for text := first; ; text = "" {
 			select {
 			case p := <-o.requests:
-				p.Open().Send(text)
+				io.WriteString(p.Open().w, text)
 			case <-o.t.Context().Done():
 				return
 			}

@@ -1,6 +1,9 @@
 package feeds
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestPollObeysItsCharset(t *testing.T) {
 	play(t, `feeds: [{url: "http://o/", poll: 5s, topic: t, event_key: "{k}"}]`, func(s *stage) {
@@ -20,6 +23,7 @@ func TestNoMessageVanishesBehindObjects(t *testing.T) {
 			send("\ufeff" + `{"k":1,"v":{"a":2}}`)
 			send(`{"k":1,"v":{"b":NaN,"c":3}}`)
 			send(`ping`)
+			time.Sleep(time.Second) // the first patch waits for the state
 			s.WantState("t", `{"a":2,"c":3}`)
 			s.WantCounted(map[string]float64{"empty_messages_total": 1})
 			send(`{"k":1,"v":{"a":}}`)

@@ -20,7 +20,7 @@ import (
 // take the outage over with its original time. While all feeds work, nothing is sent.
 
 const (
-	outageDelay  = 10 * time.Second // shorter outages are not reported
+	outageDelay  = 10 * time.Second // shorter outages are not reported, except for causeLag
 	outageRepeat = 2 * time.Second
 	outageLease  = 15 * time.Second
 	outageTick   = 250 * time.Millisecond
@@ -74,7 +74,7 @@ type outages struct {
 	// Guarded by mu.
 	mu       sync.Mutex
 	pulled   map[scope]time.Time // by this relay: since when it is down; zero = it works
-	silent   map[scope]bool      // those of pulled that are down only for their event_timeout
+	causes   map[scope]cause     // of those of pulled that are down
 	leases   map[scope]lease     // reported by any relay, this one too
 	expected map[scope]lease     // see expect
 	clearing map[scope]bool      // the round under way reports them as up again
@@ -150,7 +150,7 @@ func (o *outages) forget(scopes ...scope) {
 	defer o.mu.Unlock()
 	for _, s := range scopes {
 		delete(o.pulled, s)
-		delete(o.silent, s)
+		delete(o.causes, s)
 	}
 }
 
@@ -158,8 +158,8 @@ func (o *outages) forget(scopes ...scope) {
 func (o *outages) down() (n float64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, since := range o.pulled {
-		if !since.IsZero() && time.Since(since) >= outageDelay {
+	for s := range o.pulled {
+		if o.isDown(s) {
 			n++
 		}
 	}
@@ -181,7 +181,7 @@ func (o *outages) due(repeat bool, urgent map[scope]bool) (reports []report) {
 		case since.IsZero() && reported:
 			reports = append(reports, report{s, 0})
 		case since.IsZero():
-		case isRepeat, !reported && time.Since(since) >= outageDelay:
+		case isRepeat, !reported && o.isDown(s):
 			reports = append(reports, report{s, since.UnixMilli()})
 		}
 	}

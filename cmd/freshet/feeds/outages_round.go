@@ -90,9 +90,7 @@ func (o *outages) isMarked(s scope) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	_, isReported := o.leases[s]
-	since := o.pulled[s]
-	isDue := !since.IsZero() && time.Since(since) >= outageDelay
-	return isReported || isDue || o.clearing[s]
+	return isReported || o.isDown(s) || o.clearing[s]
 }
 
 // awaitShown returns when the relays show the status of a pull at this relay, or ctx ends. A relay of a release

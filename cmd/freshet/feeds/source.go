@@ -35,6 +35,11 @@ func newSource(c config.Feed, log *slog.Logger) (*origin.Source, origin.History,
 	if err := setMapping(source, c); err != nil {
 		return nil, nil, err
 	}
+	if c.EventTime != "" {
+		if source.EventTime, err = mapping.NewEventTime(c.EventTime); err != nil {
+			return nil, nil, err
+		}
+	}
 	if err := setKeyPlan(source, c, log); err != nil {
 		return nil, nil, err
 	}

@@ -263,6 +263,7 @@ func (p *pulled) Refuse() { p.answer <- nil }
 // Send sends bytes as they are, and returns when they were read.
 func (p *pulled) Send(text string) *pulled {
 	p.t.Helper()
+	synctest.Wait() // so that the scheduler does not decide what is committed together
 	if _, err := io.WriteString(p.w, text); err != nil {
 		p.t.Fatalf("send %q: %v", text, err)
 	}

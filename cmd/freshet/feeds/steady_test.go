@@ -37,7 +37,7 @@ func (n *puppetNode) Hold(string) *cluster.Hold { return nil }
 func (n *puppetNode) Trim(string, uint64)       {}
 
 func (n *puppetNode) Feed(ctx context.Context, topic string, mark agree.FeedMark, _ agree.Kind, events ...ringbuf.Entry) (string, error) {
-	e := events[0] // an HTTP origin brings one at a time
+	e := events[0] // the stories send one for each commit
 	c := &commitment{topic, string(e.Body), e.ID, mark, make(chan error, 1)}
 	n.commits <- c
 	select {
@@ -170,9 +170,9 @@ func TestClusterFeedRecordsBehindEvents(t *testing.T) {
 		event.answer <- nil
 		began := time.Now()
 		n.commit(t, theFeedLog, cursorIs("1"))
-		go p.Events(2, 4)
-		for _, id := range []string{"2", "3", "4"} {
-			n.commit(t, "t", id)
+		for id := 2; id <= 4; id++ {
+			p.Events(id, id)
+			n.commit(t, "t", fmt.Sprint(id))
 		}
 		n.commit(t, theFeedLog, cursorIs("4"))
 		if took := time.Since(began); took != recordPause {
@@ -187,7 +187,7 @@ func TestClusterFeedOutdated(t *testing.T) {
 		n.feed.charge(5)
 		n.commit(t, theFeedLog, `{"claim":5}`)
 		p := n.openFirst(t, o)
-		go p.Events(1, 1)
+		p.Events(1, 1)
 		n.next(t, "t", "1").answer <- cluster.ErrStale
 		time.Sleep(renewalTimeout)
 		p.WantClosed(true)
@@ -197,7 +197,7 @@ func TestClusterFeedOutdated(t *testing.T) {
 		n.commit(t, theFeedLog, `"connected":true`)
 		p = o.WantRequest("").Open() // nothing was committed of what came
 		n.commit(t, "t", "freshet.gap")
-		go p.Events(1, 1)
+		p.Events(1, 1)
 		if c := n.commit(t, "t", "1"); c.mark.Epoch != 8 {
 			t.Errorf("it comes as %+v", c.mark)
 		}
@@ -245,7 +245,7 @@ func TestClusterFeedReloaded(t *testing.T) {
 		n.feed.charge(5)
 		n.commit(t, theFeedLog, `{"claim":5}`)
 		first := n.openFirst(t, o)
-		go first.Events(1, 1)
+		first.Events(1, 1)
 		n.commit(t, "t", "1")
 		n.commit(t, theFeedLog, cursorIs("1"))
 
@@ -261,7 +261,7 @@ func TestClusterFeedReloaded(t *testing.T) {
 		n.commit(t, theFeedLog, `{"claim":5}`)
 		n.commit(t, theFeedLog, cursorIs("1"))
 		p := o.WantRequest("1").Open()
-		go p.Events(2, 2)
+		p.Events(2, 2)
 		if mark := n.commit(t, "t", "2").mark; mark.Epoch != 5 || mark.Pull <= 1 {
 			t.Errorf("it comes as %+v", mark)
 		}

@@ -62,6 +62,7 @@ func (f *Feeds) Trace(q trace.Query, relay string) (feeds []trace.Feed) {
 		feed := trace.Feed{Name: source.Name, IsTemplate: true, IsShared: true}
 		if f.demand.isPulled(q.Topic) {
 			feed.Relay = relay
+			feed.Lag = trace.SecondsOf(source.TopicLag(q.Topic))
 			f.outages.describe(&feed, scope{source.Name, q.Topic})
 		}
 		feeds = append(feeds, all.completed(feed, source, q.Topic, q))
@@ -82,6 +83,9 @@ func (c *configured) completed(feed trace.Feed, source *origin.Source, pullTopic
 	}
 	if feed.Relay == "" {
 		return feed
+	}
+	if delay, ok := source.EventDelay(); ok {
+		feed.EventDelay = new(trace.Seconds(delay.Round(time.Millisecond).Seconds()))
 	}
 	configured := secretsOf(settings, os.Environ()).inEvents()
 	feed.Recording = recorder.Search(q, trace.Redactor{
@@ -106,10 +110,11 @@ func (o *outages) describe(feed *trace.Feed, s scope) {
 		feed.Status = "connecting"
 	case since.IsZero():
 		feed.Status = "up"
-	case time.Since(since) < outageDelay:
+	case !o.isDown(s):
 		feed.Status, feed.DownFor = "connecting", trace.Since(since)
 	default:
 		feed.Status, feed.DownFor = "down", trace.Since(since)
+		feed.IsLate = o.causes[s] == causeLag
 	}
 }
 

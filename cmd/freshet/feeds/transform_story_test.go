@@ -63,8 +63,8 @@ func TestSuccessorKnowsWhichValueIsDoubtful(t *testing.T) {
 	play(t, verbatim("topic: t"), func(s *stage) {
 		p := s.origin.WantRequest("").Open().Data(list(whole("a", `{"x":1}`), `{"gap":true}`, patch("lost", `{"x":1}`)))
 		p.Data(list(patch("lost", `{"y":1}`), whole("a", `{"x":2}`), `{"cursor":"1"}`))
-		s.WantState("t", "partial", `{"x":2}`, `{"x":1,"y":1}`)
 		time.Sleep(time.Second)
+		s.WantState("t", "partial", `{"x":2}`, `{"x":1,"y":1}`)
 		s.TakeOver(s.node)
 		s.origin.WantRequest("1").Open().Data(list(patch("lost", `{"x":3}`), patch("a", `{"y":3}`)))
 		s.WantState("t", "partial", `{"x":1,"y":1}`, `{"x":2,"y":3}`)

@@ -28,7 +28,7 @@ type Trial struct {
 
 	// These can be nil.
 	Message func(m sse.Event)        // what the origin sent, before its events
-	Note    func(label, text string) // a transform's output or $memory, a gap, or an end
+	Note    func(label, text string) // a transform's output or $memory, an event_time, a gap, or an end
 }
 
 // planKeys makes a feed with demand subscribe to Keys, and shows what it sends for them.
@@ -75,6 +75,9 @@ func (t *Trial) Run(ctx context.Context) error {
 	}
 	if program, ok := source.Transform.(*transform.Feed); ok {
 		program.Trace = out.note
+	}
+	if source.EventTime != nil {
+		source.EventTime = notedTimes{source.EventTime, out}
 	}
 	if err := t.planKeys(planOf(source), out); err != nil {
 		return err

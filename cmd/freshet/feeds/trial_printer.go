@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"freshet/origin"
 	"freshet/origin/sse"
@@ -107,4 +108,25 @@ func (p *printer) Gap(_ context.Context, topic, _, _ string) error {
 func (p *printer) End(_ context.Context, topic string) error {
 	p.note("end", topic)
 	return nil
+}
+
+// notedTimes shows what event_time reads.
+type notedTimes struct {
+	origin.EventTime
+	out *printer
+}
+
+func (n notedTimes) Read(data []byte) (time.Time, error) {
+	at, err := n.EventTime.Read(data)
+	if err != nil {
+		n.out.note("event_time", err.Error())
+		return at, err
+	}
+	age := time.Since(at).Round(time.Millisecond)
+	relative := fmt.Sprint(age, " ago")
+	if age < 0 {
+		relative = fmt.Sprint(-age, " in the future")
+	}
+	n.out.note("event_time", at.UTC().Format(time.RFC3339Nano)+", "+relative)
+	return at, nil
 }

@@ -117,22 +117,23 @@ func (m *Monitor) Connected(disconnect context.CancelCauseFunc, whenUp func()) {
 	})
 }
 
-// Received is called when messages have come.
-func (m *Monitor) Received() {
-	if m.state.Event > 0 {
-		m.update(func(h *state, _ time.Time) { h.link.busy = true })
-	}
+// Received is called when the work on a batch begins.
+func (m *Monitor) Received() { m.update(func(h *state, _ time.Time) { h.link.busy = true }) }
+
+// A Batch describes messages that were committed together.
+type Batch struct {
+	Arrived time.Time     // when the last did
+	IsHeard bool          // the origin has sent anything, if only a heartbeat
+	HasNext bool          // more messages are waiting
+	CatchUp time.Duration // how long the connection must now be without a fetch to have no backlog
 }
 
-// Handled is called when the messages are committed. catchUp is how long the connection must now be
-// without a fetch to have no backlog.
-func (m *Monitor) Handled(heard bool, catchUp time.Duration) {
-	m.update(func(h *state, now time.Time) {
-		h.handled(now, heard)
-		if h.link.behind {
-			h.link.caughtUpAt = now.Add(catchUp)
-		}
-	})
+// Handled is called when a batch is committed.
+func (m *Monitor) Handled(b Batch) { m.update(func(h *state, now time.Time) { h.handled(now, b) }) }
+
+// SetLate says whether messages wait too long for their commit. Any goroutine may call it.
+func (m *Monitor) SetLate(isLate bool) {
+	m.update(func(h *state, _ time.Time) { h.setLate(isLate) })
 }
 
 // Fetching is called before each fetch. It returns why the pull is down, if it has been up until now.
@@ -198,9 +199,9 @@ func (m *Monitor) Suspect(err error) (first bool) {
 
 // Unmapped is called for a stream's message of which nothing could be mapped. It returns an error when
 // the unmapped timeout has just passed.
-func (m *Monitor) Unmapped(why error) (timedOut error) {
+func (m *Monitor) Unmapped(arrived time.Time, why error) (timedOut error) {
 	if m.state.Unmapped > 0 {
-		m.update(func(h *state, now time.Time) { timedOut = h.noItem(now, why) })
+		m.update(func(h *state, _ time.Time) { timedOut = h.noItem(arrived, why) })
 	}
 	return timedOut
 }

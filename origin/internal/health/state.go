@@ -11,6 +11,8 @@
 //	the event timeout or the   an event. Both run across reconnects, the first also across pulls.
 //	  unmapped timeout expired   Comments, pings and skipped types are not unmappable messages
 //
+// Apart from all that, a pull is down while its queue is late; see [ErrLate].
+//
 // A connection has lasted after five times the base of the backoff, but within SettleTime and
 // [LastingTime]. That resets the backoff, and so does a short response with [Progress]. The first wait is
 // random up to the base. Its limit then doubles, and each wait is at least half of the limit, which bounds
@@ -49,7 +51,21 @@ const (
 var (
 	ErrUnconnected = errors.New("the feed has not connected yet")
 	ErrIdle        = errors.New("the origin sent nothing for idle_timeout")
+	// ErrLate is reported while the connection's queue is late, whatever else is wrong.
+	ErrLate error = lateError{}
 )
+
+type lateError struct{}
+
+func (lateError) Error() string {
+	return "messages have waited for their commit for more than five seconds, so the values are late"
+}
+
+// Behind tells Source.Health that the connection goes on.
+func (lateError) Behind() bool { return true }
+
+// Late tells Source.Health that the failure has lasted long enough to tell viewers at once.
+func (lateError) Late() bool { return true }
 
 // A behindError is why a feed with a working connection counts as down.
 type behindError struct{}
@@ -129,7 +145,7 @@ type link struct {
 	worked    bool
 	progress  Progress
 	awaited   time.Duration // from the request to the response's header
-	busy      bool          // messages are being committed, and may have an event
+	busy      bool          // messages are waiting or being committed, and may have an event
 	suspicion error         // the provider's error, which no event has followed
 	suspected time.Time
 
@@ -137,6 +153,7 @@ type link struct {
 	// a whole timeout from that moment to bring an event, before it is replaced.
 	resumed time.Time
 
+	isLate     bool      // see ErrLate
 	behind     bool      // messages wait for fetches
 	caughtUpAt time.Time // when that ends, unless another fetch comes first
 }
@@ -210,11 +227,22 @@ func (h *state) connected(now time.Time) {
 }
 
 // handled ends the work on some messages. A heartbeat ends a silence; a greeting does not.
-func (h *state) handled(now time.Time, heard bool) {
-	h.link.busy, h.link.handled = false, now
-	if h.Poll > 0 || heard && h.stall == originSilent && h.link.suspicion == nil && now.Sub(h.link.opened) >= SettleTime {
+func (h *state) handled(now time.Time, b Batch) {
+	h.link.busy, h.link.handled = b.HasNext, now
+	isHeartbeat := b.IsHeard && b.Arrived.Sub(h.link.opened) >= SettleTime
+	endsSilence := isHeartbeat && h.stall == originSilent && h.link.suspicion == nil
+	if h.Poll > 0 || endsSilence {
 		h.works(now)
 	}
+	if h.link.behind {
+		h.link.caughtUpAt = now.Add(b.CatchUp)
+	}
+}
+
+// setLate takes the queue's verdict. Afterwards, whatever else is wrong is reported again.
+func (h *state) setLate(isLate bool) {
+	h.link.isLate = isLate
+	h.reported = false
 }
 
 // fetching is called before each fetch. late says that its message has waited for others.
@@ -271,6 +299,9 @@ func (h *state) setIdle(isIdle bool) {
 func (h *state) status() error {
 	if h.isIdle {
 		return nil
+	}
+	if h.link.isLate {
+		return ErrLate
 	}
 	if h.isSilent() && h.unmappable != nil {
 		return h.unmappable
@@ -339,7 +370,7 @@ func (h *state) timeouts() (starves, freezes, condemned time.Time) {
 			freezes = time.Time{}
 		}
 	}
-	if h.link.suspicion != nil {
+	if h.link.suspicion != nil && !h.link.busy {
 		condemned = h.link.suspected.Add(h.Idle)
 	}
 	return starves, freezes, condemned
@@ -395,6 +426,7 @@ func (h *state) ended(now time.Time, err error, random func(n int64) int64) (wai
 	}
 	last := h.link
 	h.link = link{}
+	h.reported = h.reported && !last.isLate
 	if !last.opened.IsZero() && (errors.Is(err, ErrIdle) || errors.Is(err, context.DeadlineExceeded)) {
 		h.stall = originSilent
 	}

@@ -46,14 +46,21 @@ func feedCause(s *Step, f *Feed, complete bool) Cause {
 	miss, weakMiss := f.newestMiss(s), f.weakMiss(s)
 	// A feed whose messages no longer yield events can be down for that reason.
 	missExplainsOutage := miss != nil && miss.Age <= f.DownFor && miss.Reason != reasonFailure
+	if f.IsLate {
+		return f.lagCause().and("Viewers are told that it is down.")
+	}
 	if f.Status != "up" && !missExplainsOutage {
 		return causef(FeedDown, "The feed %s has not been working for %v: %s", f.Name, f.DownFor, cmp.Or(f.Error, "it is still connecting."))
 	}
 	if f.Status == "up" && f.Lag >= noticeableLag {
-		return causef(FeedLag, "The feed %s is %v behind its provider: messages arrive faster than %s transforms and commits them.", f.Name, f.Lag, f.Relay)
+		return f.lagCause()
 	}
 	if miss != nil {
 		return missCause(s, f, miss)
+	}
+	if f.EventDelay != nil && *f.EventDelay > freshFor+f.Poll {
+		return causef(Provider, "The provider of the feed %s is late: by event_time, its newest items are %v old when they are committed. "+
+			"If that is not so, check the clocks.", f.Name, *f.EventDelay)
 	}
 	if s.isFresh() {
 		return s.noFault()
@@ -78,6 +85,10 @@ func feedCause(s *Step, f *Feed, complete bool) Cause {
 		return s.noFault().and("The feed %s polls every %v.", f.Name, f.Poll)
 	}
 	return providerCause(s, f)
+}
+
+func (f *Feed) lagCause() Cause {
+	return causef(FeedLag, "The feed %s is %v behind its provider: messages arrive faster than %s transforms and commits them.", f.Name, f.Lag, f.Relay)
 }
 
 func notPulledCause(s *Step, f *Feed, complete bool) Cause {

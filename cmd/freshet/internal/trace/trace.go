@@ -169,12 +169,14 @@ type Feed struct {
 	IsShared   bool    `json:"prefix,omitempty"` // it has the topic only as one of a prefix
 	Poll       Seconds `json:"poll_seconds,omitempty"`
 
-	Status    string   `json:"status,omitempty"` // up, connecting or down
-	DownFor   Seconds  `json:"down_seconds,omitempty"`
-	Error     string   `json:"error,omitempty"` // why it is not up
-	Lag       Seconds  `json:"lag_seconds"`
-	SilentFor *Seconds `json:"silent_seconds,omitempty"` // since its last event in any topic, or since this relay reads it
-	Demand    Demand   `json:"demand,omitempty"`
+	Status     string   `json:"status,omitempty"` // up, connecting or down
+	DownFor    Seconds  `json:"down_seconds,omitempty"`
+	Error      string   `json:"error,omitempty"` // why it is not up
+	Lag        Seconds  `json:"lag_seconds"`
+	IsLate     bool     `json:"late,omitempty"`                // it is down because of its lag
+	EventDelay *Seconds `json:"event_delay_seconds,omitempty"` // from event_time to the commit, the least of the last ten seconds
+	SilentFor  *Seconds `json:"silent_seconds,omitempty"`      // since its last event in any topic, or since this relay reads it
+	Demand     Demand   `json:"demand,omitempty"`
 	Recording
 }
 
@@ -236,7 +238,7 @@ func Since(t time.Time) Seconds { return SecondsOf(time.Since(t)) }
 
 // String rounds to tenths below ten seconds, and to seconds above.
 func (s Seconds) String() string {
-	if s < 10 {
+	if s > -10 && s < 10 {
 		return fmt.Sprintf("%.2gs", float64(time.Duration(s*1e9).Round(100*time.Millisecond))/1e9)
 	}
 	return time.Duration(s * 1e9).Round(time.Second).String()

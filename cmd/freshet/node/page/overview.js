@@ -27,7 +27,7 @@ import { $, duration, number, pill, table, topicLink } from "./view.js";
  * @property {{client: string, taken: number}[]} clients
  * @property {{client: string, cores: number, throttled: boolean}[]} [costly]
  * @property {{client: string, topic: string, seconds: number}[] | null} slow
- * @property {{feed: string, lag: number, topics?: number, status?: string, demand?: Demand}[] | null} feeds
+ * @property {{feed: string, lag: number, event_delay?: number, topics?: number, status?: string, demand?: Demand}[] | null} feeds
  * @property {{view: string, sources: number, lag: number, events: number, errors?: Record<string, number>, last_error?: string}[]} [views]
  */
 /** @typedef {{count: number, keys?: string[]}} KeyGroup */
@@ -96,8 +96,8 @@ function showFeeds(relays) {
   const feeds = relays.flatMap(r => (r.now.feeds ?? []).map(f => ({ ...f, relay: r.name })))
     .sort((a, b) => Number(a.status === "up") - Number(b.status === "up") || a.feed.localeCompare(b.feed));
   $("feedsSection").hidden = feeds.length === 0;
-  table("feeds", ["Feed", "Lag", "On-demand topics", "Relay", "Status"], feeds.map(f => [
-    f.feed, f.topics ? "–" : duration(f.lag), f.topics ? number(f.topics) : "–", f.relay,
+  table("feeds", ["Feed", "Lag", "Event delay", "On-demand topics", "Relay", "Status"], feeds.map(f => [
+    f.feed, duration(f.lag), f.event_delay === undefined ? "–" : duration(f.event_delay), f.topics ? number(f.topics) : "–", f.relay,
     f.status ? pill(f.status, f.status === "up" ? "good" : f.status === "down" ? "bad" : "warning") : "–",
   ]));
 }

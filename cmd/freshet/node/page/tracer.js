@@ -9,6 +9,7 @@ import { $, duration, element, pill, visible } from "./view.js";
  * @typedef {{name: string, relay?: string, lag_seconds: number, delay_seconds?: number, every_seconds?: number,
  *   source?: string, assumed?: boolean, last_error?: string, miss?: Message}} View
  * @typedef {{name: string, relay?: string, status?: string, down_seconds?: number, error?: string, lag_seconds: number,
+ *   event_delay_seconds?: number,
  *   demand?: string, silent_seconds?: number, last_item_seconds?: number, kept_seconds?: number,
  *   misses?: Message[], latest?: Message}} Feed
  * @typedef {{topic: string, key: string, relay?: string, owner?: boolean, mirror?: boolean, value?: Value, marks?: string[],
@@ -100,6 +101,7 @@ function feedItem(feed, complete) {
   return item(`Feed ${feed.name}`, feed.relay ? `at ${feed.relay}` : "", [
     ["Status", feed.status || complete ? statusOf(feed) : "unknown"],
     ["Error", feed.error],
+    ["Event delay", feed.event_delay_seconds === undefined ? undefined : duration(feed.event_delay_seconds)],
     ["Demand", feed.demand],
     ["Quiet for", feed.silent_seconds === undefined ? undefined : duration(feed.silent_seconds)],
     ["Last item", ago(feed.last_item_seconds, "for this key")],

@@ -1,0 +1,75 @@
+package origin
+
+import (
+	"sync"
+	"time"
+)
+
+// An EventTime reads the time that the origin gave an item; see package mapping. Its methods may be called concurrently.
+type EventTime interface {
+	// InMessage reports whether the time is in the message, and holds for all its items.
+	InMessage() bool
+	// Read returns the time in the data of an item, or of a message.
+	Read(data []byte) (time.Time, error)
+}
+
+// noteTime is called for each item of the origin that joins the batch, with the data that it came with.
+func (p *pull) noteTime(data []byte) {
+	times := p.source.EventTime
+	if times == nil || p.inEcho {
+		return
+	}
+	if times.InMessage() {
+		data, p.untimed = p.untimed, nil
+	}
+	if data == nil {
+		return
+	}
+	at, err := times.Read(data)
+	if err == nil {
+		p.batch.newest = later(p.batch.newest, at)
+	} else if p.source.mayExplain("untimed", "", time.Hour) {
+		p.log.Info("item has no event_time", "error", p.source.Describe(err))
+	}
+}
+
+// eventDelayWindow is for how many seconds the delay of an item counts.
+const eventDelayWindow = 10
+
+// eventDelays has the least delay of each of the last seconds. Any goroutine may use it.
+type eventDelays struct {
+	mu      sync.Mutex
+	seconds [eventDelayWindow]leastDelay // by Unix time, modulo their number
+}
+
+type leastDelay struct {
+	delay time.Duration
+	at    time.Time // of the second's last commit
+}
+
+// add takes the time of the newest item that has just been committed.
+func (d *eventDelays) add(newest time.Time) {
+	now := time.Now()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	second, delay := &d.seconds[now.Unix()%eventDelayWindow], now.Sub(newest)
+	if second.at.Unix() == now.Unix() {
+		delay = min(delay, second.delay)
+	}
+	*second = leastDelay{delay, now}
+}
+
+// EventDelay returns the least time from an item's EventTime to its commit, among the items of the last ten
+// seconds. It is negative if the origin's clock is ahead. ok is false if there were no such items.
+func (s *Source) EventDelay() (least time.Duration, ok bool) {
+	d := &s.delays
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, second := range d.seconds {
+		isRecent := time.Since(second.at) < eventDelayWindow*time.Second
+		if isRecent && (!ok || second.delay < least) {
+			least, ok = second.delay, true
+		}
+	}
+	return least, ok
+}
