@@ -571,3 +571,82 @@ tests:
         exp_samples:
           - {labels: '{alertname="FreshetViewBehind", severity="warning"}', value: 1}
           - {labels: '{alertname="FreshetViewLosesEvents", severity="warning"}', value: 1}
+
+  - name: a feed falls behind, and stays marked while it recovers
+    interval: 1m
+    input_series:
+      - {series: 'freshet_feed_lag_seconds{job="freshet", instance="a", feed="f"}', values: "0 30+30x9 3x9"}
+      - {series: 'freshet_feed_event_delay_seconds{job="freshet", instance="a", feed="f"}', values: "0 30+30x9 3x9"}
+      - {series: 'freshet_feed_outages{job="freshet", instance="a"}', values: "0 1x20"}
+      - {series: 'freshet_feed_late_outages{job="freshet", instance="a"}', values: "0 1x20"}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *fired}
+      - eval_time: 3m
+        expr: *fired
+        exp_samples:
+          - {labels: '{alertname="FreshetFeedBehind", severity="critical"}', value: 1}
+      - eval_time: 10m
+        expr: *fired
+        exp_samples:
+          - {labels: '{alertname="FreshetFeedBehind", severity="critical"}', value: 1}
+      - eval_time: 18m
+        expr: *fired
+        exp_samples:
+          - {labels: '{alertname="FreshetFeedBehind", severity="critical"}', value: 1}
+
+  - name: a replay keeps a feed behind for a minute
+    interval: 1m
+    input_series:
+      - {series: 'freshet_feed_lag_seconds{job="freshet", instance="a", feed="f"}', values: "0 10 70 0x9"}
+      - {series: 'freshet_feed_event_delay_seconds{job="freshet", instance="a", feed="f"}', values: "0 600 300 0x9"}
+      - {series: 'freshet_feed_outages{job="freshet", instance="a"}', values: "0 1 1 0x9"}
+      - {series: 'freshet_feed_late_outages{job="freshet", instance="a"}', values: "0 1 1 0x9"}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *fired}
+      - {eval_time: 3m, expr: *fired}
+      - {eval_time: 7m, expr: *fired}
+
+  - name: a long poll waits through a quiet night
+    interval: 1m
+    input_series:
+      - {series: 'freshet_feed_lag_seconds{job="freshet", instance="a", feed="f"}', values: "0+60x20"}
+      - {series: 'freshet_feed_outages{job="freshet", instance="a"}', values: "0x20"}
+      - {series: 'freshet_feed_late_outages{job="freshet", instance="a"}', values: "0x20"}
+    promql_expr_test:
+      - {eval_time: 20m, expr: *fired}
+
+  - name: the origin is a minute late
+    interval: 1m
+    input_series:
+      - {series: 'freshet_feed_lag_seconds{job="freshet", instance="a", feed="f"}', values: "0x20"}
+      - {series: 'freshet_feed_event_delay_seconds{job="freshet", instance="a", feed="f"}', values: "60x20"}
+    promql_expr_test:
+      - {eval_time: 4m, expr: *fired}
+      - eval_time: 5m
+        expr: *fired
+        exp_samples:
+          - {labels: '{alertname="FreshetOriginLate", severity="warning"}', value: 1}
+
+  - name: deliveries are late
+    interval: 1m
+    input_series:
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="5"}', values: "0x20"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="10"}', values: "0x20"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="+Inf"}', values: "0+60x20"}
+    promql_expr_test:
+      - {eval_time: 3m, expr: *fired}
+      - eval_time: 4m
+        expr: *fired
+        exp_samples:
+          - {labels: '{alertname="FreshetDeliveriesLate", severity="critical"}', value: 1}
+
+  - name: the only event of a quiet night is late
+    interval: 1m
+    input_series:
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="5"}', values: "0x20"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="10"}', values: "0x20"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="+Inf"}', values: "0x4 1x15"}
+    promql_expr_test:
+      - {eval_time: 6m, expr: *fired}
+      - {eval_time: 7m, expr: *fired}
+      - {eval_time: 8m, expr: *fired}

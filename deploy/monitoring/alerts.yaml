@@ -88,9 +88,41 @@ groups:
           summary: "The p90 replication latency to {{ $labels.instance }} exceeds 500 ms"
           runbook: runbook.md#fresheteventslate
 
-      # An origin that responds but has no events is FreshetFeedSilent. Relays before 0.6.0 do not tell the two apart.
+      # The wait outlasts the window, so that a single late event pages nobody.
+      - alert: FreshetDeliveriesLate
+        expr: histogram_quantile(0.5, sum by (job, instance, le) (rate(freshet_relay_delivery_delay_seconds_bucket[2m]))) > 5
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "Most events reach the viewers of {{ $labels.instance }} more than 5 s after their commit"
+          runbook: runbook.md#freshetdeliverieslate
+
+      # The lag also grows without a connection, as while a long poll waits. Such a feed is not late.
+      - alert: FreshetFeedBehind
+        expr: |
+          (freshet_feed_lag_seconds > 5 unless on (job, instance) freshet_feed_late_outages == 0)
+            or (freshet_feed_lag_seconds >= 1 and on (job, instance) freshet_feed_late_outages > 0)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Feed {{ $labels.feed }} is {{ $value | humanizeDuration }} behind: it brings more than {{ $labels.instance }} commits"
+          runbook: runbook.md#freshetfeedbehind
+
+      - alert: FreshetOriginLate
+        expr: freshet_feed_event_delay_seconds > 10 unless freshet_feed_lag_seconds > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The origin of feed {{ $labels.feed }} is {{ $value | humanizeDuration }} late, by event_time"
+          runbook: runbook.md#freshetoriginlate
+
+      # An origin that responds but has no events is FreshetFeedSilent, and a feed that lags is FreshetFeedBehind.
+      # Older relays lack the metrics that tell them apart.
       - alert: FreshetFeedDown
-        expr: freshet_feed_outages > (freshet_feed_silent_outages or 0 * freshet_feed_outages) or freshet_feeds_unconfigured > 0
+        expr: |
+          freshet_feed_outages
+            > (freshet_feed_silent_outages or 0 * freshet_feed_outages) + (freshet_feed_late_outages or 0 * freshet_feed_outages)
+            or freshet_feeds_unconfigured > 0
         for: 5m
         labels: {severity: critical}
         annotations:
