@@ -58,8 +58,7 @@ func sustainedRate(t *trial, topics, keys int, label string) {
 	t.record(metric{label: "p99 latency at half that rate: " + label, unit: "ms"}, p99(k.pace(rate/2)))
 }
 
-// highestRate finds the number of concurrent batches that delivers most, and measures the events
-// per second with that.
+// highestRate returns a ticker, and the events per second that it sustains.
 func highestRate(t *trial, topics, keys int) (k *ticker, rate float64) {
 	t.watch(topics, 1, topics)
 	k = newTicker(t, topics, keys)
@@ -68,16 +67,22 @@ func highestRate(t *trial, topics, keys int) (k *ticker, rate float64) {
 	}
 	t.check(k.lanes[0].post(k, topics, time.Now())) // every topic gets an owner
 	k.settle()
-	best, bestRate := 1, 0.0
+	return k, bestRate(t, len(k.lanes), k.saturate)
+}
+
+// bestRate finds the number of concurrent batches that delivers most, and measures the events
+// per second with that.
+func bestRate(t *trial, mostLanes int, saturate func(lanes int, duration time.Duration) (float64, []delivery)) (rate float64) {
+	best, highest := 1, 0.0
 	// Once the relays are saturated, each step quadruples the latency, and a commit times out after 5 s.
-	for lanes, slowest := 2, 0.0; lanes <= len(k.lanes) && slowest <= maxTickerP99/2 && t.ctx.Err() == nil; lanes *= 4 {
-		rate, got := k.saturate(lanes, t.duration/3)
-		if slowest = p99(got); slowest <= maxTickerP99 && rate > bestRate {
-			best, bestRate = lanes, rate
+	for lanes, slowest := 2, 0.0; lanes <= mostLanes && slowest <= maxTickerP99/2 && t.ctx.Err() == nil; lanes *= 4 {
+		rate, got := saturate(lanes, t.duration/3)
+		if slowest = p99(got); slowest <= maxTickerP99 && rate > highest {
+			best, highest = lanes, rate
 		}
 	}
-	t.measure(func() { rate, _ = k.saturate(best, t.duration) })
-	return k, rate
+	t.measure(func() { rate, _ = saturate(best, t.duration) })
+	return rate
 }
 
 // A ticker publishes batches. Each lane is a connection that goes round all topics or keys.
@@ -103,14 +108,8 @@ func newTicker(t *trial, topics, keys int) *ticker {
 	return k
 }
 
-func (l *lane) post(k *ticker, events int, due time.Time) (err error) {
-	if l.tcp == nil { // only now: the relay closes a connection that sends no request
-		if l.tcp, err = net.Dial("tcp", k.server.plain); err != nil {
-			return err
-		}
-		closeWith(k.ctx, l.tcp)
-		l.in = bufio.NewReader(l.tcp)
-	}
+// post sends a batch.
+func (l *lane) post(k *ticker, events int, due time.Time) error {
 	l.body = l.body[:0]
 	for range events {
 		at := l.sent + l.number*tickerBatch
@@ -121,7 +120,30 @@ func (l *lane) post(k *ticker, events int, due time.Time) (err error) {
 		l.body = append(appendEvent(append(l.body, `"data":"`...), l.number, l.sent/k.topics+1, due), "\"}\n"...)
 		l.sent++
 	}
-	if err := roundTrip(l.tcp, l.in, postRequest(k.server.plain, "/events", "application/x-ndjson", string(l.body))); err != nil {
+	return l.request(k, events, postRequest(k.server.plain, "/events", "application/x-ndjson", string(l.body)))
+}
+
+// postOne sends an event in a request of its own.
+func (l *lane) postOne(k *ticker, due time.Time) error {
+	at := l.sent + l.number*tickerBatch
+	path := topicPath(at % k.topics)
+	if k.keys > 0 {
+		path += fmt.Sprint("?key=k", at%k.keys)
+	}
+	data := appendEvent(nil, l.number, l.sent/k.topics+1, due)
+	l.sent++
+	return l.request(k, 1, postRequest(k.server.plain, path, "text/plain", string(data)))
+}
+
+func (l *lane) request(k *ticker, events int, text string) (err error) {
+	if l.tcp == nil { // only now: the relay closes a connection that sends no request
+		if l.tcp, err = net.Dial("tcp", k.server.plain); err != nil {
+			return err
+		}
+		closeWith(k.ctx, l.tcp)
+		l.in = bufio.NewReader(l.tcp)
+	}
+	if err := roundTrip(l.tcp, l.in, text); err != nil {
 		return fmt.Errorf("publish: %w", err)
 	}
 	k.acknowledged.Add(int64(events))
@@ -164,6 +186,19 @@ func (k *ticker) pace(perSecond float64) []delivery {
 			due := began.Add(time.Duration(n) * tickerInterval)
 			time.Sleep(time.Until(due))
 			err = k.lanes[i].post(k, size, due)
+		}
+		return err
+	}))
+	return k.settle()
+}
+
+// postSingly sends each event in a request of its own, round-robin over the lanes, so that none waits for another.
+func (k *ticker) postSingly(perSecond int) []delivery {
+	began, lanes := time.Now(), len(k.lanes)
+	k.check(measure.Parallel(lanes, lanes, func(i int) (err error) {
+		for n := i; n < k.events(perSecond) && err == nil; n += lanes {
+			time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second / time.Duration(perSecond))))
+			err = k.lanes[i].postOne(k, time.Now())
 		}
 		return err
 	}))

@@ -26,6 +26,7 @@ type setup struct {
 	roundTrip time.Duration // between relays
 	webSocket bool          // else HTTP/2
 	browser   bool          // viewers ask for gzip and pulses
+	feed      bool          // the relays read a feedOrigin
 	history   bool          // a single freshet has a history.dir
 	settings  []string      // of freshet
 }
@@ -43,7 +44,7 @@ var scenarios = append([]scenario{
 	{name: "cdn", run: cdn, setup: cdnSetup},
 	{name: "ws-fanout", run: websocketFanout, peer: bunName, setup: setup{webSocket: true}},
 	{name: "ws-post", run: websocketPost, peer: bunName, setup: setup{webSocket: true}},
-}, slices.Concat(browserScenarios, rateScenarios(), historyScenarios, pulseScenarios)...)
+}, slices.Concat(browserScenarios, rateScenarios(), feedScenarios(), historyScenarios, pulseScenarios)...)
 
 // deliveryCost measures a steady load. It returns the CPU time per delivery, and the deliveries.
 func (t *trial) deliveryCost(connections, streams, topics, perSecond int) (float64, []delivery) {

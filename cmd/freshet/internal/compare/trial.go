@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,6 +31,7 @@ type trial struct {
 	cancel   context.CancelCauseFunc
 	server   *server
 	audience *audience
+	origin   *feedOrigin // nil = the scenario has no feed
 	samples  []sample
 }
 
@@ -47,6 +49,12 @@ func runTrial(ctx context.Context, o options, name string, s scenario, c contend
 	defer t.cancel(nil)
 	running, stopped := context.WithCancel(ctx)
 	defer stopped()
+	if s.feed {
+		if t.origin, err = startFeedOrigin(running, dir); err != nil {
+			return nil, err
+		}
+		s.settings = append(slices.Clone(s.settings), t.origin.setting)
+	}
 	if t.server, err = c.start(running, dir, s.setup); err != nil {
 		return nil, err
 	}
