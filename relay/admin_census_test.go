@@ -15,7 +15,7 @@ import (
 )
 
 func TestCensus(t *testing.T) {
-	r := serveRelay(t, Config{Limits: Limits{Subscribers: 4, AddressShare: 1}})
+	r := serveRelay(t, Config{Limits: Limits{Subscribers: 4, Connections: 100, AddressShare: 1}})
 	p := r.protocols(t)[0]
 	for _, topic := range []string{"a", "b", "b", "b"} {
 		p.subscribe(t, "/events/"+topic)
@@ -33,8 +33,13 @@ func TestCensus(t *testing.T) {
 		Topics:  []topic.Census{{Topic: "b", Subscribers: 3}, {Topic: "a", Subscribers: 1, Head: 3}},
 		Clients: []clients.Share{{Client: netip.MustParsePrefix("127.0.0.1/32"), Taken: 4}},
 		Slow:    []push.Slow{},
+
+		ConnectionLimit: 100, SubscriberLimit: 4,
 	}
-	if d := cmp.Diff(want, got, cmpopts.IgnoreFields(Census{}, "Time", "Bytes"), cmpopts.IgnoreFields(topic.Census{}, "Epoch"),
+	if got.Connections < 1 || got.Connections > 5 { // the refused request may still have one
+		t.Errorf("it counts %d connections", got.Connections)
+	}
+	if d := cmp.Diff(want, got, cmpopts.IgnoreFields(Census{}, "Time", "Bytes", "Connections"), cmpopts.IgnoreFields(topic.Census{}, "Epoch"),
 		cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {
 		t.Error(d)
 	}
