@@ -634,8 +634,8 @@ tests:
       - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="10"}', values: "0x20"}
       - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="+Inf"}', values: "0+60x20"}
     promql_expr_test:
-      - {eval_time: 3m, expr: *fired}
-      - eval_time: 4m
+      - {eval_time: 2m, expr: *fired}
+      - eval_time: 3m
         expr: *fired
         exp_samples:
           - {labels: '{alertname="FreshetDeliveriesLate", severity="critical"}', value: 1}

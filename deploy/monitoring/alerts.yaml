@@ -88,10 +88,10 @@ groups:
           summary: "The p90 replication latency to {{ $labels.instance }} exceeds 500 ms"
           runbook: runbook.md#fresheteventslate
 
-      # The wait outlasts the window, so that a single late event pages nobody.
+      # With irate, only the last two scrapes count. So a late burst in a quiet night pages nobody.
       - alert: FreshetDeliveriesLate
-        expr: histogram_quantile(0.5, sum by (job, instance, le) (rate(freshet_relay_delivery_delay_seconds_bucket[2m]))) > 5
-        for: 3m
+        expr: histogram_quantile(0.5, sum by (job, instance, le) (irate(freshet_relay_delivery_delay_seconds_bucket[5m]))) > 5
+        for: 2m
         labels: {severity: critical}
         annotations:
           summary: "Most events reach the viewers of {{ $labels.instance }} more than 5 s after their commit"
