@@ -28,6 +28,9 @@
 // not overtake the events before it; one timeout covers all topics; events of many topics share a compressor and a write; and numbers
 // need not be parsed from text. Questions of operators are requests of their own, on the same listener.
 //
+// On a link that may be slow, topics take turns (link_queue.go), and an edge skips what has waited too long (link_lag.go). A link with an
+// edge outlasts TCP's retransmissions, and a far one asks for BBR (link_route.go).
+//
 // An operator gets a log line for each event, not for each topic. roster logs which relays join, drain, leave, are lost and come back.
 // changes logs how many topics changed hands, and whether topics lack a standby. joinFailures logs why a relay cannot join the others.
 // Programs read the same from Node.Status.
@@ -45,6 +48,6 @@
 // All of this runs on a Network. Package faultnet has one for tests, which can cut, delay, pause and kill.
 //
 // Node.Run owns these goroutines: the loop that calls the protocol; one that joins other relays; one that watches the view; one that
-// makes this relay ready; one that writes the history; the links listener; and for each relay that this one dials, a dialer. Links owns three
+// makes this relay ready; one that writes the history; one that watches the links' lag; the links listener; and for each relay that this one dials, a dialer. Links owns three
 // for each link: a reader, a writer, and one that ends the link when nothing is heard.
 package cluster

@@ -17,12 +17,12 @@ import (
 // A link is a duplex stream of frames between two relays. A frame is a length of four bytes, big endian, and that many bytes of a
 // message. Under pingMark it is a ping: the clock of its sender, which the other side sends back negated.
 //
-// Both sides ping every pingEvery. A side that hears nothing for maxSilence ends the link. Most pings have the clock 0, which is not
+// Both sides ping every pingEvery. A side that hears nothing for its silenceLimit ends the link. Most pings have the clock 0, which is not
 // answered: with a thousand relays, answers would be half the work of an idle relay. The first frame is a ping, so that each side knows
 // the other's clock before it reads a time.
 //
-// A message that is longer than a frame, such as a copy of a topic, travels in parts (link_parts.go). Messages about other topics go
-// between them. link_deflate.go says how frames are compressed, link_handshake.go what carries them.
+// A message that is longer than a frame, such as a copy of a topic, travels in parts. Messages about other topics go between them
+// (link_queue.go). link_deflate.go says how frames are compressed, link_handshake.go what carries them.
 //
 // A commit takes three writes between owner and standby. A publish at another relay adds two, or one at the standby, and each relay
 // that follows the topic adds one.
@@ -40,6 +40,7 @@ const (
 	maxBacklog = 1 << 30              // bytes queued for a peer that is only slow: room for a copy of every ring
 	writeSize  = 64 << 10             // bytes in one write; lastTaken is set after each
 	batchSize  = 16 << 10             // so many bytes queued at once go to the writer, and are compressed
+	fairPart   = 16 << 10             // bytes of one topic that another may wait for, on a link that may be slow
 	farDelay   = 5 * time.Millisecond // from this round trip on, a peer counts as in another region
 
 	// In a frame's length.
@@ -49,7 +50,7 @@ const (
 )
 
 var (
-	errSilent   = errors.New("link: nothing heard for a second")
+	errSilent   = errors.New("link: nothing heard within the silence limit")
 	errSlow     = errors.New("link: the peer does not read what is sent")
 	errTooLong  = errors.New("link: a message is too long")
 	errReplaced = errors.New("link: replaced by a newer one")
@@ -68,10 +69,12 @@ type wire struct {
 	compress       bool            // both sides support it
 	compressors    *compressorPool // nil: compress without memory
 	otherRegion    *atomic.Bool    // nil: false
+	route          *route
 	traffic        *traffic
 	now            func() time.Time          // nil: time.Now
 	reportSkew     func(ahead time.Duration) // called for each ping from a clock that differs; nil: none
 	reportProgress func(topic string)        // called a few times a second while a long message is sent or received; nil: none
+	reportSkip     func(topic string)        // see link.skip; must not block
 }
 
 // link is one connection to a peer.
@@ -80,24 +83,28 @@ type link struct {
 	wire  wire
 	began time.Time
 
-	mu      sync.Mutex // guards what follows, up to closed
-	pending []byte     // frames to write
-	long    longMessages
-	closed  error
-	text    []byte        // buffer of the last message; owned by the caller of queue
-	wake    chan struct{} // capacity 1: there is something to write, or the link is closed
-	done    chan struct{} // closed when closed is set
-	ended   chan struct{} // closed after the last message was received
+	mu       sync.Mutex // guards what follows, up to closed
+	pending  []byte     // frames to write
+	queues   topicQueues
+	report   []byte          // the frame of the latest message with agree.PriorityReport; nil: it was written
+	skipping map[string]bool // topics whose events are dropped; see skip
+	closed   error
+	text     []byte        // buffer of the last message; owned by the caller of queue
+	wake     chan struct{} // capacity 1: there is something to write, or the link is closed
+	done     chan struct{} // closed when closed is set
+	ended    chan struct{} // closed after the last message was received
 
 	out     linkOutput
 	in      linkInput
 	pings   pingTimes
+	proof   linkProof
 	overdue *time.Timer // fires when no ping was read for pingOverdue
 
 	handling       atomic.Bool   // receive has not returned yet
 	lastHeard      atomic.Int64  // age at the last byte
 	lastTaken      atomic.Int64  // age when the peer last accepted a write, or when there was nothing to write
 	delay          atomic.Int64  // round trip of a ping, nanoseconds
+	shortest       atomic.Int64  // the least delay so far
 	measured       atomic.Bool   // delay is set
 	near           atomic.Bool   // a round trip has taken less than farDelay
 	ahead          atomic.Int64  // the peer's clock minus this one's, nanoseconds, less the time that the ping took
@@ -105,6 +112,8 @@ type link struct {
 	received, sent atomic.Uint64 // bytes, compressed
 	sentText       atomic.Uint64 // bytes before compression
 	writing        atomic.Int64  // bytes that are being written, before compression
+
+	congestion atomic.Pointer[string] // see congestionControl; nil: it was not chosen yet
 }
 
 // linkInput is owned by the reader.
@@ -153,7 +162,7 @@ func (l *link) end(cause error) {
 	first := l.closed == nil
 	if first {
 		l.closed = cause
-		l.pending, l.long = nil, longMessages{}
+		l.pending, l.queues, l.report = nil, topicQueues{}, nil
 		close(l.done)
 	}
 	l.mu.Unlock()
@@ -260,12 +269,19 @@ func (l *link) deliver() {
 func (l *link) handlePing(clock int64) {
 	l.overdue.Reset(pingOverdue)
 	l.notePing()
+	if clock >= 0 {
+		l.proof.notePing(time.Duration(l.age()))
+	}
 	switch {
 	case clock < 0:
 		delay := l.wire.now().UnixNano() + clock
 		if l.delay.Store(delay); delay < int64(farDelay) {
 			l.near.Store(true)
 		}
+		if !l.measured.Load() || delay < l.shortest.Load() {
+			l.shortest.Store(delay)
+		}
+		l.proof.noteAnswer(time.Duration(l.age()), time.Duration(delay))
 		l.measured.Store(true)
 		l.echoed.Store(-clock)
 		return

@@ -126,12 +126,12 @@ func starOfLinks(b *testing.B, n int, set func(*Links)) *Links {
 func BenchmarkIdleLinks(b *testing.B) {
 	const links = 100
 	for range b.N {
-		empty := heap()
+		empty := heapBytes()
 		began := processTime()
 		starOfLinks(b, links, func(*Links) {})
 		b.ReportMetric(float64((processTime()-began).Microseconds())/links/2, "cpu-us/handshake")
 		<-time.After(2 * time.Second) // so that the garbage of the handshakes is collected
-		b.ReportMetric(float64(heap()-empty)/links/2/1024, "KiB/link")
+		b.ReportMetric(float64(heapBytes()-empty)/links/2/1024, "KiB/link")
 		const watch = 5 * time.Second
 		began = processTime()
 		<-time.After(watch)

@@ -29,7 +29,7 @@ func (l *link) age() int64 { return int64(time.Since(l.began)) }
 // heardAt returns when the last byte came, with a monotonic reading.
 func (l *link) heardAt() time.Time { return l.began.Add(time.Duration(l.lastHeard.Load())) }
 
-// watchSilence ends the link when nothing was heard for maxSilence.
+// watchSilence ends the link when nothing was heard for its silenceLimit.
 func (l *link) watchSilence() {
 	defer l.overdue.Stop()
 	var stalls excuses
@@ -69,7 +69,7 @@ func (l *link) silenceLeft(due time.Time, stalls *excuses) time.Duration {
 	if isExcused {
 		l.lastHeard.Store(l.age())
 	}
-	return maxSilence - now.Sub(l.heardAt())
+	return l.silenceLimit() - now.Sub(l.heardAt())
 }
 
 // roundTrip returns how far away a relay is: its delay, without a stall.

@@ -112,6 +112,13 @@ func (s *socket) flush() error {
 	return nil
 }
 
+// awaitRoom waits for rawSocket.awaitRoom, at most for maxSilence. The next write finds any error.
+func (s *socket) awaitRoom() {
+	_ = s.SetWriteDeadline(time.Now().Add(maxSilence))
+	_ = s.raw.awaitRoom()
+	_ = s.SetWriteDeadline(time.Time{})
+}
+
 // socketOf returns the socket under a connection that Links has dialed or accepted.
 func socketOf(c net.Conn) *socket {
 	if t, ok := c.(*tls.Conn); ok {

@@ -3,7 +3,10 @@ package cluster
 import (
 	"net"
 	"syscall"
+	"time"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // A rawSocket makes non-blocking system calls without telling Go's scheduler. Telling it would wake
@@ -71,4 +74,34 @@ func (s *rawSocket) tryWrite(b []byte) int {
 	_ = s.conn.Write(s.out.try) // the next ordinary write fails too
 	s.out.buffer = nil
 	return s.out.n
+}
+
+// limitUnsent limits the bytes that the kernel holds and has not sent. Those in flight do not count.
+func (s *rawSocket) limitUnsent(bytes int) {
+	_ = s.conn.Control(func(fd uintptr) { // a closed connection needs no limit
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
+	})
+}
+
+// awaitRoom waits until the kernel is below the limit of limitUnsent. A write alone would not: it fills
+// the last segment up to 64 KiB first.
+func (s *rawSocket) awaitRoom() error {
+	return s.conn.Write(func(fd uintptr) bool {
+		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
+		return ready > 0 || err != nil
+	})
+}
+
+// chooseCongestionControl asks for BBR if the peer is far, and returns the algorithm in use. CUBIC takes
+// each lost packet for congestion, and recovers slowly over a long path. The choice is made on a
+// connected socket, since a route's congctl overrides an earlier one.
+func (s *rawSocket) chooseCongestionControl() (name string) {
+	_ = s.conn.Control(func(fd uintptr) {
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err == nil && time.Duration(info.Min_rtt)*time.Microsecond >= farDelay {
+			_ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, "bbr") // the kernel may lack it
+		}
+		name, _ = unix.GetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION)
+	})
+	return name
 }

@@ -12,5 +12,8 @@ type rawSocket struct{}
 
 func newRawSocket(net.Conn) *rawSocket { return nil }
 
-func (*rawSocket) read([]byte) (int, error) { return 0, errors.ErrUnsupported }
-func (*rawSocket) tryWrite([]byte) int      { return 0 }
+func (*rawSocket) read([]byte) (int, error)        { return 0, errors.ErrUnsupported }
+func (*rawSocket) tryWrite([]byte) int             { return 0 }
+func (*rawSocket) limitUnsent(int)                 {}
+func (*rawSocket) chooseCongestionControl() string { return "" }
+func (*rawSocket) awaitRoom() error                { return nil }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"sync"
@@ -15,6 +16,8 @@ type linkOutput struct {
 	deflater   deflater
 	frames     []byte // being written; changes places with pending
 	mayBlock   bool   // the writer holds the lock
+
+	isUnsentLimited bool // see tuneSocket
 }
 
 // wireWriter counts bytes, and notes when the peer last accepted some.
@@ -50,21 +53,19 @@ func (l *link) queue(m agree.Message) (first bool) {
 		l.mu.Unlock()
 		return false
 	}
-	if first = len(l.pending) == 0; first {
+	if first = len(l.pending) == 0; first && l.queues.bytes == 0 {
 		l.lastTaken.Store(l.age())
 	}
-	if n := len(text); n <= maxFrame && !l.long.has(m.About()) {
-		l.pending = append(binary.BigEndian.AppendUint32(l.pending, uint32(n)), text...)
-		if l.text = text; n > 16<<10 {
-			l.text = nil // free it: there may be a thousand links
-		}
-	} else {
-		l.long.add(m.About(), text)
-		l.text = nil
+	isKept, skips := l.place(m, text)
+	if l.text = text; isKept || len(text) > 16<<10 {
+		l.text = nil // free it: there may be a thousand links
 	}
-	queued := len(l.pending) + l.long.bytes
-	slow := queued > maxBacklog || queued > maxPending && l.age()-l.lastTaken.Load() > int64(maxSilence)
+	queued := len(l.pending) + l.queues.bytes
+	slow := queued > maxBacklog || queued > maxPending && l.age()-l.lastTaken.Load() > int64(l.silenceLimit())
 	l.mu.Unlock()
+	if skips {
+		l.wire.reportSkip(m.About())
+	}
 	switch {
 	case len(text) > maxMessage:
 		l.end(errTooLong)
@@ -72,6 +73,51 @@ func (l *link) queue(m agree.Message) (first bool) {
 		l.end(errSlow)
 	}
 	return first
+}
+
+// place puts a message's text where its priority and the link's backlog demand. skips is the result of
+// skip. The caller holds mu.
+func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
+	priority := agree.PriorityOf(m)
+	own := lane{m.About(), priority == agree.PriorityBackfill}
+	switch m := m.(type) {
+	case agree.Reset:
+		if m.Skip {
+			delete(l.skipping, own.topic)
+		}
+		l.queues.drop(lane{own.topic, true}, agree.PriorityBackfill)
+	case agree.Begin:
+		l.queues.drop(lane{own.topic, true}, agree.PriorityBackfill)
+	}
+	takesTurns := false
+	switch priority {
+	case agree.PriorityReport:
+		l.report = appendFrame(l.report[:0], text)
+		return false, false
+	case agree.PriorityBackfill:
+		takesTurns = true
+	case agree.PriorityCopy:
+		takesTurns = len(text) > fairPart && l.isFair()
+	case agree.PriorityEvents:
+		if l.skipping[own.topic] {
+			return false, false
+		}
+		takesTurns = len(l.pending)+len(text) > fairPart && l.isFair()
+	}
+	if !takesTurns && len(text) <= maxFrame && !l.queues.has(own) {
+		l.pending = appendFrame(l.pending, text)
+		return false, false
+	}
+	isKept = len(text) > fairPart
+	if !isKept {
+		text = bytes.Clone(text) // the buffer may be much larger
+	}
+	q := l.queues.add(own, queuedMessage{text, priority, time.Duration(l.age())})
+	return isKept, priority == agree.PriorityEvents && l.exceedsBound(q) && l.skip(q)
+}
+
+func appendFrame(frames, text []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(frames, uint32(len(text))), text...)
 }
 
 // flush sends the queued frames, or has the writer do so. It never blocks.
@@ -82,7 +128,7 @@ func (l *link) flush() {
 	}
 	defer l.out.Unlock()
 	l.mu.Lock()
-	small := len(l.pending) < batchSize && l.long.bytes == 0 && l.writing.Load() == 0
+	small := len(l.pending) < batchSize && l.queues.bytes == 0 && l.report == nil && l.writing.Load() == 0
 	if small {
 		l.out.frames, l.pending = l.pending, l.out.frames[:0]
 	}
@@ -129,7 +175,7 @@ func (l *link) far() bool {
 func (l *link) lag() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.pending) + l.long.bytes + int(l.writing.Load())
+	return len(l.pending) + l.queues.bytes + int(l.writing.Load())
 }
 
 func (l *link) wakeWriter() {
@@ -161,9 +207,10 @@ func (l *link) write() error {
 			if s := l.wire.socket; s != nil {
 				s.releaseIdle()
 			}
+			l.tuneSocket()
 			l.out.Unlock()
 			clock := int64(0)
-			if pings%echoEvery == 0 {
+			if pings%echoEvery == 0 || l.inputLag() > slowLinkLag { // a busy peer leaves pings out
 				clock = l.wire.now().UnixNano()
 			}
 			pings++
@@ -177,17 +224,22 @@ func (l *link) write() error {
 	}
 }
 
-// writeQueued sends what a sender has left over, the queued frames, and a part of a long message.
+// writeQueued sends what a sender has left over, the queued frames, and one turn of the topics' queues.
 func (l *link) writeQueued(sending *progress) error {
 	l.out.Lock()
 	defer l.out.Unlock()
 	l.out.mayBlock = true
 	defer func() { l.out.mayBlock = false }()
 	var topic string // of the long message
+	part := maxFrame
+	if l.isFair() {
+		part = fairPart
+	}
 	l.mu.Lock()
 	l.out.frames, l.pending = l.pending, l.out.frames[:0]
-	l.out.frames, topic = l.long.appendPart(l.out.frames)
-	more := l.long.bytes > 0
+	l.out.frames, l.report = append(l.out.frames, l.report...), nil
+	l.out.frames, topic = l.queues.appendFrames(l.out.frames, part)
+	more := l.queues.bytes > 0
 	l.mu.Unlock()
 	if more {
 		l.wakeWriter()
@@ -202,5 +254,8 @@ func (l *link) writeQueued(sending *progress) error {
 		}
 	}
 	l.writing.Store(0)
+	if more && l.out.isUnsentLimited { // the next turn is chosen as late as possible
+		l.wire.socket.awaitRoom()
+	}
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 // Links keeps a link to every relay in view. Of two relays, the one whose name sorts first dials.
 type Links struct {
 	name, region string
+	isEdge       bool
 	identity     *linkIdentity // nil: no TLS
 	process      uint64        // random: tells a restarted relay from the process before
 	log          *slog.Logger
@@ -35,6 +36,7 @@ type Links struct {
 	onDown     func(peer string)
 	onMessages func(peer string, batch []agree.Message) // must not keep the slice
 	onProgress func(peer, topic string)                 // a part of a long message was sent, or came
+	onSkip     func(peer, topic string)                 // see agree.Relay.Skip; must not block
 
 	answer func(ctx context.Context, path string) (any, error) // answers questions of other relays; nil: no answers
 
@@ -60,6 +62,7 @@ type peer struct {
 	reportedDown bool      // onDown was called for the last one
 	outOfView    bool      // it was kept only for its link
 	otherRegion  atomic.Bool
+	route        route
 	cancel       context.CancelFunc // stops dialing; nil: the peer dials
 	questions    *http.Transport    // nil: none was asked since the last link ended
 }
@@ -174,6 +177,7 @@ func (ls *Links) setPeers(ctx context.Context, members []Member) {
 		}
 		p.address = m.Link
 		p.otherRegion.Store(m.Region != ls.region)
+		p.route.toEdge.Store(m.Role == agree.Edge)
 		if p.cancel == nil && ls.name < m.Name {
 			var dialing context.Context
 			dialing, p.cancel = context.WithCancel(ctx)
@@ -228,7 +232,7 @@ func (ls *Links) giveUp(name string) bool {
 func (ls *Links) peer(name string) *peer {
 	p := ls.peers[name]
 	if p == nil {
-		p = &peer{name: name, since: time.Now()}
+		p = &peer{name: name, since: time.Now(), route: route{fromEdge: ls.isEdge}}
 		ls.peers[name] = p
 		if ls.records[name] == nil {
 			ls.records[name] = &peerRecord{lastHeard: p.since}
@@ -278,6 +282,7 @@ func (ls *Links) allLinked() bool {
 func (ls *Links) runLink(ctx context.Context, name string, w wire) error {
 	w.compressors, w.traffic, w.now = &ls.compressors, &ls.traffic, ls.clock
 	w.reportProgress = func(topic string) { ls.onProgress(name, topic) }
+	w.reportSkip = func(topic string) { ls.onSkip(name, topic) }
 	var lastLogged time.Time // when skew was last logged; owned by the link's reader
 	w.reportSkew = func(ahead time.Duration) {
 		if now := time.Now(); now.Sub(lastLogged) >= time.Hour {
@@ -289,7 +294,7 @@ func (ls *Links) runLink(ctx context.Context, name string, w wire) error {
 	ls.mu.Lock()
 	p := ls.peer(name)
 	old := p.link
-	l.wire.otherRegion = &p.otherRegion
+	l.wire.otherRegion, l.wire.route = &p.otherRegion, &p.route
 	p.link, p.since, p.reportedDown = l, time.Now(), false
 	ls.records[name].links++
 	ls.mu.Unlock()

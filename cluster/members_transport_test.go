@@ -22,7 +22,7 @@ func TestGossipStreamsHoldBoundedMemory(t *testing.T) {
 		const held = maxStreams * maxStreamBytes
 		const limit = 2 * held // buffers double
 		at := c.relays[0].members.list.LocalNode().Address()
-		before := heap()
+		before := heapBytes()
 
 		var streams []net.Conn
 		for range 4 * maxStreams {
@@ -42,7 +42,7 @@ func TestGossipStreamsHoldBoundedMemory(t *testing.T) {
 				return err != nil
 			})
 			synctest.Wait()
-			most = max(most, heap()-before)
+			most = max(most, heapBytes()-before)
 			if most > limit {
 				t.Fatalf("the heap grew by %d KiB, at most %d KiB are allowed", most>>10, limit>>10)
 			}
@@ -65,7 +65,7 @@ func TestAttackGossipStreams(t *testing.T) {
 	subscriber.Open("t")
 	subscriber.rings.wait(t, "open", func() bool { return subscriber.rings.opened["t"] })
 
-	before := heap()
+	before := heapBytes()
 	ctx, stop := context.WithCancel(t.Context())
 	var strangers sync.WaitGroup
 	var sent atomic.Int64
@@ -98,8 +98,8 @@ func TestAttackGossipStreams(t *testing.T) {
 	stop()
 	strangers.Wait()
 	const limit = maxStreams * maxStreamBytes
-	grown := heap() - before
-	for deadline := time.Now().Add(time.Minute); grown > limit && time.Now().Before(deadline); grown = heap() - before {
+	grown := heapBytes() - before
+	for deadline := time.Now().Add(time.Minute); grown > limit && time.Now().Before(deadline); grown = heapBytes() - before {
 		time.Sleep(100 * time.Millisecond) // the relays still read their last streams
 	}
 	t.Logf("the strangers sent %d MiB; the heap grew by %d MiB; the slowest event took %v", sent.Load()>>20, grown>>20, slowest)

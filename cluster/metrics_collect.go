@@ -103,6 +103,7 @@ type linkMetrics struct {
 	links                        *Links
 	count, pending, reconnects   *prometheus.Desc
 	ahead, connections           *prometheus.Desc
+	congestion                   *prometheus.Desc
 	received, sent, uncompressed *prometheus.Desc
 }
 
@@ -116,6 +117,7 @@ func newLinkMetrics(ls *Links) *linkMetrics {
 		pending:      desc("link_pending_bytes", "Bytes that wait to be sent to another relay.", "peer"),
 		reconnects:   desc("link_reconnects_total", "Links to another relay that were opened after an earlier one had ended.", "peer"),
 		ahead:        desc("clock_ahead_seconds", "Another relay's clock minus this one's, if messages take equally long both ways.", "peer"),
+		congestion:   desc("link_congestion_control", "1 for the TCP algorithm with which this relay sends to another.", "peer", "algorithm"),
 		connections:  desc("connections_total", "Connections that the links listener has accepted, for links and for questions."),
 		received:     desc("link_received_bytes_total", "Bytes received on links, below TLS and HTTP/2 framing."),
 		sent:         desc("link_sent_bytes_total", "Bytes sent on links, below TLS and HTTP/2 framing."),
@@ -124,7 +126,7 @@ func newLinkMetrics(ls *Links) *linkMetrics {
 }
 
 func (m *linkMetrics) Describe(descs chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.count, m.pending, m.ahead, m.connections, m.reconnects, m.received, m.sent, m.uncompressed} {
+	for _, d := range []*prometheus.Desc{m.count, m.pending, m.ahead, m.congestion, m.connections, m.reconnects, m.received, m.sent, m.uncompressed} {
 		descs <- d
 	}
 }
@@ -136,6 +138,9 @@ func (m *linkMetrics) Collect(metrics chan<- prometheus.Metric) {
 		if p.linked {
 			count++
 			metrics <- prometheus.MustNewConstMetric(m.ahead, prometheus.GaugeValue, p.ahead.Seconds(), p.name)
+		}
+		if p.congestion != "" {
+			metrics <- prometheus.MustNewConstMetric(m.congestion, prometheus.GaugeValue, 1, p.name, p.congestion)
 		}
 		metrics <- prometheus.MustNewConstMetric(m.pending, prometheus.GaugeValue, float64(p.pending), p.name)
 		metrics <- prometheus.MustNewConstMetric(m.reconnects, prometheus.CounterValue, float64(max(p.links, 1)-1), p.name)
@@ -162,6 +167,8 @@ type peerState struct {
 	links   uint64        // number of links so far
 	pending int           // bytes to be sent
 	ahead   time.Duration // the peer's clock minus this one's
+
+	congestion string // see link.congestionControl
 }
 
 // peerStates lists those relays, in no order.
@@ -183,7 +190,7 @@ func (ls *Links) peerStates() []peerState {
 	ls.mu.Unlock()
 	for i, l := range links {
 		if l != nil {
-			list[i].pending = l.lag()
+			list[i].pending, list[i].congestion = l.lag(), l.congestionControl()
 			list[i].ahead = time.Duration(l.ahead.Load() + l.delay.Load()/2)
 		}
 	}

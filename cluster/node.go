@@ -79,6 +79,7 @@ type Node struct {
 	members       *Members
 	links         *Links
 	metrics       *metrics
+	lag           *lagWatch                          // nil: the relay is alone
 	process       uint64                             // random, see Links
 	inputs        chan func()                        // calls of the protocol, for the loop
 	posted        atomic.Int32                       // inputs that have not been called yet
@@ -152,6 +153,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.process = binary.BigEndian.Uint64(random[4:])
 	config := agree.Config{Name: n.Name, History: n.History.Folder != "", Alone: n.Alone, Nonce: binary.BigEndian.Uint32(random[:4]), Limits: n.Limits, Topics: n.Topics, Keys: n.PublishKeys, Linger: n.Linger, Forget: n.Forget, Ended: n.Ended}
 	config.ForgetKeys = n.ForgetKeys
+	_, config.StateFirst = n.Rings.(backfillObserver)
 	if !n.Alone {
 		config.Expect = n.Expect
 	}
@@ -188,6 +190,8 @@ func (n *Node) Run(ctx context.Context) error {
 	syncQuestion.Handle(n, n.answerSync)
 	n.openLinks(ctx, identity)
 	n.relay.SetRoundTrip(n.links.delay)
+	n.relay.SetLinkLag(n.links.lagFrom)
+	n.lag = newLagWatch(n.Log, n.Metrics)
 	n.roster = newRoster(n.Name, n.Log, n.links.silentFor)
 	if n.Metrics != nil {
 		n.Metrics.MustRegister(newTopicMetrics(n), newLinkMetrics(n.links), newSettingsMetric(n), newFeedSettingsMetric(n), newMajorityMetric(n))
@@ -207,7 +211,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := n.members.start(ctx, listener.Addr().String()); err != nil {
 		return err
 	}
-	parts = append(parts, func(ctx context.Context) error { return n.links.run(ctx, listener) }, n.members.run, n.watchMembers, n.becomeReady)
+	parts = append(parts, func(ctx context.Context) error { return n.links.run(ctx, listener) }, n.members.run, n.watchMembers, n.becomeReady, n.watchLag)
 	return n.runParts(ctx, end, parts...)
 }
 
@@ -215,6 +219,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) openLinks(ctx context.Context, identity *linkIdentity) {
 	n.links = &Links{
 		running: ctx,
+		isEdge:  n.Role == agree.Edge,
 		name:    n.Name, region: n.Region, identity: identity, process: n.process, log: n.Log, uncompressed: n.uncompressed, dial: n.Network.Dial, clock: n.clock, peers: map[string]*peer{}, records: map[string]*peerRecord{},
 		onUp: func(peer string) {
 			n.metrics.links.Inc()
@@ -238,6 +243,7 @@ func (n *Node) openLinks(ctx context.Context, identity *linkIdentity) {
 		},
 		onMessages: n.receive,
 		onProgress: func(peer, topic string) { n.enqueue(func() { n.relay.Underway(n.now, peer, topic) }) },
+		onSkip:     func(peer, topic string) { n.enqueue(func() { n.relay.Skip(n.now, peer, topic) }) },
 		answer:     n.answer,
 		onRefused:  n.countRefused("links"),
 	}

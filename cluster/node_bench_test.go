@@ -219,13 +219,13 @@ func BenchmarkTopicMemory(b *testing.B) {
 	for range b.N {
 		c := newCluster(b, nil, 0)
 		var per []float64
-		before := heap()
+		before := heapBytes()
 		for relays, what := range []string{"owner", "standby", "follower"} {
 			r := c.add(fmt.Sprint("r", relays), func(n *Node) { n.Rings = silentRings{} })
 			for _, r := range c.relays {
 				r.waitMembers(b, relays+1)
 			}
-			empty := heap()
+			empty := heapBytes()
 			if relays == 0 {
 				before = empty
 				var all sync.WaitGroup
@@ -262,7 +262,7 @@ func BenchmarkTopicMemory(b *testing.B) {
 					b.Fatalf("%s: not settled", what)
 				}
 			}
-			total := heap()
+			total := heapBytes()
 			per = append(per, float64(total-before)/topics)
 			before = total
 		}
@@ -334,7 +334,7 @@ func BenchmarkView(b *testing.B) {
 	}
 }
 
-func heap() int64 {
+func heapBytes() int64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC()

@@ -115,6 +115,12 @@ func (n *Node) receive(peer string, batch []agree.Message) {
 
 func (n *Node) handle(peer string, m agree.Message) {
 	n.metrics.received(m)
+	if q, ok := m.(agree.Inquire); ok && q.Missed != "" && n.links.endIfSilent(q.Missed) {
+		n.relay.LinkDown(n.now, q.Missed)
+	}
+	if agree.PriorityOf(m) == agree.PriorityReport {
+		n.lag.isActive.Store(true)
+	}
 	n.relay.Receive(n.now, peer, m)
 }
 
@@ -216,6 +222,8 @@ func (n *Node) carryOut(out agree.Output) {
 			if IsTopic(d.Topic) {
 				n.Rings.LogOpened(d.Topic, d.Log)
 			}
+		case agree.Backfill:
+			n.tellBackfill(d)
 		case agree.Over:
 			if IsTopic(d.Topic) {
 				n.Rings.LogEnded(d.Topic, d.Erased)
@@ -240,6 +248,9 @@ func (n *Node) carryOut(out agree.Output) {
 		case agree.Notice:
 			n.metrics.notice(d.Name)
 			n.changes.add(n.now, d)
+			if d.Name == skipNotice {
+				n.lag.noteSkip(n.now, d)
+			}
 			n.Log.Debug("topic", "topic", d.Topic, "event", d.Name, "peer", d.Detail)
 		}
 	}

@@ -44,6 +44,23 @@ type restatementObserver interface {
 	LogRestated(topic string)
 }
 
+// backfillObserver is an optional part of Rings. Without it, an edge copies a whole log before it opens it.
+type backfillObserver interface {
+	// LogLacksOlder precedes the LogOpened of a log whose older events are still to come.
+	LogLacksOlder(topic string)
+	// LogBackfilled ends that. The new log has all events of the present one, at the same positions; nil: no
+	// older events will come.
+	LogBackfilled(topic string, log *ringbuf.Ring)
+}
+
+func (n *Node) tellBackfill(d agree.Backfill) {
+	if observer := n.Rings.(backfillObserver); d.IsPending {
+		observer.LogLacksOlder(d.Topic)
+	} else {
+		observer.LogBackfilled(d.Topic, d.Log)
+	}
+}
+
 // IsTopic reports whether a log is a topic's. The cluster has other logs, too, whose names are KIND:NAME. Their entries go to
 // Node.LogHandlers, not to Rings.
 func IsTopic(log string) bool { return !strings.Contains(log, ":") }

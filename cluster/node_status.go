@@ -59,6 +59,8 @@ type LinkStatus struct {
 	Text     uint64    `json:"sent_text_bytes"` // what was sent, before compression
 	Pending  int       `json:"pending_bytes"`   // to be sent, before compression
 	Links    uint64    `json:"links"`           // number of links to this relay so far
+
+	CongestionControl string `json:"congestion_control,omitempty"` // TCP's algorithm for what this relay sends; none: not known
 }
 
 // TopicStatus is what a relay knows of a topic.
@@ -80,6 +82,9 @@ type TopicStatus struct {
 	Lineage   []SpanStatus   `json:"lineage"`
 	Lost      []BranchStatus `json:"lost_branches"` // known to this relay
 	Merging   int            `json:"merging,omitempty"`
+
+	Behind  float64   `json:"behind_seconds,omitempty"` // how late its events are here, if viewers are marked for that
+	Skipped time.Time `json:"skipped,omitzero"`         // when this edge last skipped events, if that was within a minute
 
 	Subscribers int `json:"subscribers"` // at all relays; filled in by the admin listener
 }
@@ -138,11 +143,12 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 func (n *Node) Topic(ctx context.Context, topic string) (s TopicStatus, ok bool, err error) {
 	type found struct {
 		agree.Description
-		ok bool
+		ok      bool
+		skipped time.Time
 	}
 	f, err := ask(ctx, n, func() found {
 		d, ok := n.relay.Describe(topic)
-		return found{d, ok}
+		return found{d, ok, n.lag.lastSkip(topic)}
 	})
 	if err != nil || !f.ok {
 		return TopicStatus{}, false, err
@@ -152,6 +158,7 @@ func (n *Node) Topic(ctx context.Context, topic string) (s TopicStatus, ok bool,
 		Followers: append([]string{}, f.Followers...), Oldest: f.Oldest.String(), Head: f.Head.String(), Ended: f.Ended, Tail: f.Tail, Merging: f.Merging,
 		Parents: []RegionParent{}, Lineage: []SpanStatus{}, Lost: []BranchStatus{}, // empty lists in JSON, not null
 	}
+	s.Behind, s.Skipped = f.Behind.Seconds(), f.skipped
 	for _, b := range f.Lost {
 		s.Lost = append(s.Lost, BranchStatus{First: agree.Position{Epoch: b.Epoch, Seq: b.First}.String(), After: b.After.String()})
 	}
@@ -185,5 +192,6 @@ func (ls *Links) status(name string) *LinkStatus {
 		Since: l.began, Delay: time.Duration(l.delay.Load()).Seconds(), Ahead: time.Duration(l.ahead.Load()).Seconds(),
 		Quiet:    time.Since(l.heardAt()).Seconds(),
 		Received: l.received.Load(), Sent: l.sent.Load(), Text: l.sentText.Load(), Pending: l.lag(), Links: count,
+		CongestionControl: l.congestionControl(),
 	}
 }

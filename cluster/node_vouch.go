@@ -7,8 +7,8 @@ import (
 )
 
 // Vouches reports whether this relay has all events of a log, except those that are on their way. It
-// sends no message: the pings of the link to the owner or parent are the proof. It is false for a log
-// that is not open here, during a failover or a merge, and at a relay that has lost more than half of
+// sends no message: the links' pings and the parent's reports of its lag are the proof. It is false for a
+// log that is not open here or comes over three seconds late, during a failover or a merge, and at a relay that has lost more than half of
 // the relays that may own topics, until the log has a new event.
 //
 // It waits for the protocol's current step, so Rings must not call it.
@@ -46,13 +46,14 @@ func (n *Node) VouchesEach(logs []string) []bool {
 	return verdicts
 }
 
-// isPrompt reports whether the link to a relay delivers without delay; for "", whether any link does.
+// isPrompt reports whether the link to a relay delivers without delay; for "", whether any link does. A
+// link with an edge only has to exist: it serves followers, whose lag the protocol limits.
 func (ls *Links) isPrompt(name string) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if name != "" {
 		p := ls.peers[name]
-		return p != nil && p.link != nil && p.link.isPrompt()
+		return p != nil && p.link != nil && (p.link.wire.route.hasEdge() || p.link.isPrompt())
 	}
 	for _, p := range ls.peers {
 		if p.link != nil && p.link.isPrompt() {

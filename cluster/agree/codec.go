@@ -25,14 +25,22 @@ var ErrUnknownKind = fmt.Errorf("%w: unknown kind", ErrMessage)
 
 // messages has the fields of each kind, in one list for writing and reading. The numbers never change.
 var messages = [...]message{
-	1: of(func(c *coder, m *Follow) { c.fields(&m.Topic, &m.Lineage, &m.Head, &m.Direct, &m.Serial) }),
+	1: of(func(c *coder, m *Follow) {
+		c.fields(&m.Topic, &m.Lineage, &m.Head, &m.Direct, &m.Serial)
+		c.optional(tagStateFirst, &m.StateFirst)
+		c.optional(tagSkip, &m.Skip)
+	}),
 	2: of(func(c *coder, m *Begin) {
 		c.fields(&m.Topic, &m.Copy, &m.Owner, &m.Epoch, &m.Goal, &m.Tail, &m.Serial)
 		c.optional(tagInParts, &m.InParts)
+		c.optional(tagHasOlder, &m.HasOlder)
 	}),
 	3: of(func(c *coder, m *Entries) { c.fields(&m.Topic, &m.Entries, &m.Notes, &m.Visible, &m.Ended) }),
 	4: of(func(c *coder, m *Unfollow) { c.fields(&m.Topic) }),
-	5: of(func(c *coder, m *Reset) { c.fields(&m.Topic) }),
+	5: of(func(c *coder, m *Reset) {
+		c.fields(&m.Topic)
+		c.optional(tagSkip, &m.Skip)
+	}),
 	6: of(func(c *coder, m *Redirect) {
 		c.fields(&m.Topic, &m.Owner, &m.Epoch, &m.Request.Kind, &m.Request.Serial)
 	}),
@@ -49,7 +57,10 @@ var messages = [...]message{
 	13: of(func(c *coder, m *Refuse) { c.fields(&m.Topic, &m.Epoch, &m.Owner, &m.OwnerEpoch) }),
 	14: of(func(c *coder, m *Dismiss) { c.fields(&m.Topic, &m.Epoch, &m.Owner, &m.Visible) }),
 	15: of(func(c *coder, m *Inquire) { c.fields(&m.Topic, &m.Epoch, &m.Missed) }),
-	16: of(func(c *coder, m *Have) { c.fields(&m.Topic, &m.Epoch, &m.Lineage, &m.Head, &m.Owner, &m.OwnerEpoch) }),
+	16: of(func(c *coder, m *Have) {
+		c.fields(&m.Topic, &m.Epoch, &m.Lineage, &m.Head, &m.Owner, &m.OwnerEpoch)
+		c.optional(tagShortUpTo, &m.ShortUpTo)
+	}),
 	17: of(func(c *coder, m *Pull) { c.fields(&m.Topic, &m.Epoch, &m.Lineage, &m.Head) }),
 	18: of(func(c *coder, m *Pulled) { c.fields(&m.Topic, &m.Epoch, &m.Copy) }),
 	19: of(func(c *coder, m *Seal) { c.fields(&m.Topic, &m.Epoch) }),
@@ -84,6 +95,9 @@ var messages = [...]message{
 	42: of((*coder).statePart),
 	43: of(func(c *coder, m *absent) { c.time(&m.Since) }),
 	44: of((*coder).recollection),
+	50: of((*coder).lagReport),
+	51: of(func(c *coder, m *olderRequest) { c.fields(&m.Topic, &m.Serial, &m.UpTo) }),
+	52: of(func(c *coder, m *olderEvents) { c.fields(&m.Topic, &m.Serial, &m.Copy, &m.IsLast, &m.Goal) }),
 }
 
 // message is one kind of message. Its function code writes m, or reads and returns one if c reads.

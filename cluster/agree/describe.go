@@ -3,6 +3,7 @@ package agree
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // Description is what a relay knows of a topic. Operators see it.
@@ -21,6 +22,8 @@ type Description struct {
 	Lineage   Lineage
 	Lost      []Branch
 	Merging   int // events of a lost branch that have no place in the owner's log yet
+
+	Behind time.Duration // the topic's lag, if that is too long to vouch for the log; else 0
 }
 
 // Describe returns what is known of a topic; false: nothing.
@@ -35,6 +38,9 @@ func (r *Relay) Describe(name string) (Description, bool) {
 		Followers: slices.Sorted(maps.Keys(t.children)),
 		Head:      l.position(l.visible), Tail: l.head() - l.visible,
 		Lineage: slices.Clone(l.spans), Lost: slices.Clone(l.lost), Merging: len(t.unmerged), Ended: l.ended != 0,
+	}
+	if lag := r.lagOf(t); lag > maxLag {
+		d.Behind = lag
 	}
 	if l.visible > l.base {
 		d.Oldest = l.position(l.base + 1)

@@ -35,6 +35,29 @@
 // In each region one relay follows the owner, and the others there follow that one. So an event crosses into a region once (follow.go,
 // parent.go).
 //
+// # Far from the owner
+//
+// An edge's path may carry less than its topics need. Three rules serve its viewers all the same:
+//
+//   - It vouches for a log only while the delays on the whole way from the owner are short (lag.go).
+//   - If events have waited too long for it, it goes on from the state (follow_skip.go).
+//   - It begins a topic with the state, and gets the older events later (follow_older.go).
+//
+// For the last, the parent answers as if it had evicted its whole log, and the edge opens the topic:
+//
+//	edge ───Follow, StateFirst─► parent
+//	     ◄──Begin, HasOlder────           the state at the head; Entries flow from here on
+//	     ───olderRequest───────►
+//	     ◄──olderEvents ...────           an ordinary copy up to that head, which any other message overtakes
+//
+// The edge continues that copy with the events that it has got meanwhile, and shows the result in place of its
+// log. Until then, subscribers who need the older events wait ([Backfill]). It gives them up once its own log
+// evicts, and asks again if its parent changes.
+//
+// To takeovers and merges, such a log is one with evicted events. A candidate only takes care to fetch the older
+// events first, if another relay has them. Relays that may own topics always copy the whole log, and so does an
+// edge that becomes the standby.
+//
 // # What a position says
 //
 // Each event has a position, such as 9-5: epoch 9, sequence 5. Sequences count through the whole log. An epoch belongs to one owner with
@@ -111,14 +134,14 @@
 //	placement.go peers.go detour.go                  who should own a topic; who is here, and how to reach them
 //	takeover.go claim.go standby.go handover.go      how a topic gets an owner and a standby
 //	publish.go commit.go end*.go                     how an event is committed, and how a topic ends
-//	follow.go parent.go                              how the log comes to other relays
+//	follow*.go parent.go priority.go                 how the log comes to other relays
 //	merge*.go resume*.go log_route.go ids.go         how a lost branch is merged, and where subscribers go on
 //	log*.go lineage.go records.go                    the log of a topic, and what is remembered of it
 //	feed.go source.go                                what an origin sends, and when it is asked
 //	expiry.go snapshot.go                            how an owner removes old keys, and replaces a state
 //	rules.go memory*.go                              rules by topic, and eviction by age and memory
 //	backlog.go underway.go                           how long a relay waits for an answer on a slow link
-//	vouch.go                                         whether a log is known to be current
+//	vouch.go lag.go                                  whether a log is known to be current
 //	forget.go room.go history.go survey.go           what is dropped, what is on the disk, whether all is safe
 //	absence.go presence.go                           whether a log from an old disk is still the cluster's
 package agree

@@ -22,10 +22,14 @@ const (
 	FeatureSnapshots
 	// featureRecollections is the answer to a relay that returns with an old disk.
 	featureRecollections
+	// FeatureSkipping is an edge that goes on from the state: when it cannot keep up, and at first.
+	FeatureSkipping
 )
 
 // featureNames has the name of each feature, by bit.
-var featureNames = []string{"extended topic names", "state in parts", "watched topics", "published snapshots", "checks of old disks"}
+var featureNames = []string{
+	"extended topic names", "state in parts", "watched topics", "published snapshots", "checks of old disks", "skipping at edges",
+}
 
 // protocol2Features are those of release 0.2.0, which declares none.
 const protocol2Features = FeatureExtendedNames | FeatureStateParts | FeatureWatched

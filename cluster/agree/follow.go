@@ -34,7 +34,7 @@ func (r *Relay) follow(t *topic) {
 	}
 	if u.parent != "" {
 		switch {
-		case !u.begun && r.isParentLate(u):
+		case !u.begun && r.isParentLate(t):
 			if !u.direct { // this relay asks the owner next
 				r.send(u.parent, Unfollow{Topic(t.name)})
 			}
@@ -68,16 +68,21 @@ func (r *Relay) follow(t *topic) {
 	spans, head := t.copyFrom()
 	r.ticket++
 	u.serial, u.fetch = r.ticket, nil
-	r.send(to, Follow{Topic(t.name), spans, head, direct, u.serial})
+	r.send(to, Follow{
+		Topic: Topic(t.name), Lineage: spans, Head: head, Direct: direct, Serial: u.serial,
+		StateFirst: r.wantsStateFirst(t), Skip: r.skipping[t.name],
+	})
 	r.at(t, u.asked.Add(r.cfg.Silence))
 }
 
 // isParentLate reports whether a Follow has timed out. Only a region's parent has a substitute: the owner.
-func (r *Relay) isParentLate(u *upstream) bool {
+func (r *Relay) isParentLate(t *topic) bool {
+	u := &t.up
 	if u.direct {
 		return r.isOverdue(u.parent, u.asked)
 	}
-	return r.isWorthReplacing(u.parent, u.asked)
+	awaitsSkip := r.skipping[t.name] && r.now.Sub(u.asked) < skipPatience
+	return !awaitsSkip && r.isWorthReplacing(u.parent, u.asked)
 }
 
 // rejoin leaves a parent that works for the one that this relay should have: the region's parent, or the owner if this relay is that.
@@ -166,6 +171,13 @@ func (r *Relay) onBegin(t *topic, from string, m Begin) {
 	t.goal, t.rerouteUpTo = m.Goal, max(t.rerouteUpTo, m.Tail)
 	r.checkCopy(t, from, &m.Copy)
 	r.receive(t, m.Copy)
+	if m.HasOlder || r.skipping[t.name] && m.Copy.Anew {
+		t.target().isShort = true
+	}
+	if m.HasOlder {
+		put(&r.backfills, t.name, &backfill{upTo: t.log.position(t.log.base)})
+	}
+	delete(r.skipping, t.name)
 	r.announceOwner(t, t.knownOwner, t.knownEpoch)
 	r.onVisible(t, min(m.Copy.Base, m.Goal))
 }
@@ -210,10 +222,14 @@ func (r *Relay) onVisible(t *topic, upTo uint64) {
 	}
 }
 
-func (r *Relay) onReset(t *topic, from string) {
-	if t.up.parent == from {
-		t.up = upstream{retry: t.up.retry}
+func (r *Relay) onReset(t *topic, from string, m Reset) {
+	if t.up.parent != from {
+		return
 	}
+	if m.Skip {
+		r.beginSkip(t, from)
+	}
+	t.up = upstream{retry: t.up.retry}
 }
 
 func (r *Relay) onRedirect(t *topic, from string, m Redirect) {

@@ -27,7 +27,7 @@ func TestFollowerIgnoresAReplacedOwner(t *testing.T) {
 	s.side["d"] = "abcd"
 	d.LinkUp(s.now, "a")
 	d.View(s.now, membersOf("abcd"))
-	d.Receive(s.now, d.topics[s.topic].up.parent, Reset{Topic(s.topic)})
+	d.Receive(s.now, d.topics[s.topic].up.parent, Reset{Topic: Topic(s.topic)})
 	s.want("the relay that d asks", d.topics[s.topic].up.parent, "a")
 	s.deliver()
 

@@ -47,12 +47,17 @@ type stateFetch struct {
 }
 
 // copyForFollower is copyFor without entries, and without the state if that goes in parts.
-func (r *Relay) copyForFollower(l *Log, to string, f Follow) (c Copy, inParts bool) {
-	c = l.copyLogFor(f.Lineage, f.Head, 0)
+func (r *Relay) copyForFollower(l *Log, to string, f Follow, fromState bool) (c Copy, inParts bool) {
+	if fromState {
+		c = l.copyFromState(f)
+	} else {
+		c = l.copyLogFor(f.Lineage, f.Head, 0)
+	}
 	if !c.Anew {
 		return c, false
 	}
-	if r.supports(to, FeatureStateParts) && l.ring != nil && c.Base <= l.visible && l.ring.StateBytes() > r.statePart {
+	takesParts := r.supports(to, FeatureStateParts) && !f.Skip // parts need the events that follow
+	if takesParts && l.ring != nil && c.Base <= l.visible && l.ring.StateBytes() > r.statePart {
 		return c, true
 	}
 	c.State, c.Detail = l.checkpoint(0, c.Base)

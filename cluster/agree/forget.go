@@ -134,6 +134,8 @@ func (r *Relay) drop(t *topic) {
 		r.decide(Forget{t.name})
 	}
 	delete(r.topics, t.name)
+	delete(r.backfills, t.name)
+	delete(r.skipping, t.name)
 	if r.absence != nil {
 		delete(r.absence.logs, t.name)
 	}

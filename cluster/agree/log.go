@@ -22,6 +22,7 @@ type Log struct {
 	tail          []Entry
 	ids           map[string]uint64 // of the tail: by the origin's id, the sequence
 	ended         Ending
+	isShort       bool // an edge began it from a state, so other relays may have older events
 
 	spans Lineage
 	lost  []Branch
@@ -260,7 +261,7 @@ func (l *Log) prefix(seq uint64, spans Lineage) *Log {
 	if gone := l.newestGone(); gone.seq <= c.base {
 		c.noteGone(gone)
 	}
-	c.ended = l.ended
+	c.ended, c.isShort = l.ended, l.isShort
 	c.noteVanished(l.rare.vanishedFrom()...)
 	c.lost = slices.DeleteFunc(slices.Clone(l.lost), func(b Branch) bool { return spans.find(b.Epoch) >= 0 })
 	return c

@@ -33,6 +33,9 @@ type (
 		Head    uint64
 		Direct  bool // only the owner may serve the sender, not another follower
 		Serial  uint64
+
+		StateFirst bool // the sender can fetch the older events later; see follow_older.go
+		Skip       bool // it wants the state in place of the events that it lacks; see follow_skip.go
 	}
 	// Begin answers Follow. Entries come next.
 	Begin struct {
@@ -44,7 +47,8 @@ type (
 		Tail   uint64 // the parent's newest entry, visible or not
 		Serial uint64 // of the Follow that it answers
 
-		InParts bool // the Copy lacks its state: see NextState
+		InParts  bool // the Copy lacks its state: see NextState
+		HasOlder bool // the parent has events before the Copy, or waits for them
 	}
 	// Entries are the next ones. The parent shows everything up to Visible.
 	Entries struct {
@@ -59,7 +63,10 @@ type (
 	// replaced.
 	Unfollow struct{ Topic }
 	Released struct{ Topic }
-	Reset    struct{ Topic }
+	Reset    struct {
+		Topic
+		Skip bool // the receiver could not keep up
+	}
 	// Redirect answers a request that only the owner can serve. Without a request, it announces a new owner.
 	Redirect struct {
 		Topic
@@ -170,6 +177,8 @@ type (
 		Head       uint64
 		Owner      string
 		OwnerEpoch uint64
+
+		ShortUpTo uint64 // an edge began its log after this sequence, though there were older events; 0: it did not
 	}
 	// Waive says that the sender will not become the owner, so the promise that it got does not count any more.
 	Waive struct {

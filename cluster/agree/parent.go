@@ -11,6 +11,7 @@ type child struct {
 	noted   int
 	visible uint64 // it knows that this relay shows entries up to here
 	ended   Ending
+	older   *olderRequest // not answered yet; nil: there is none
 }
 
 // serves says whether a relay may follow from here. Only the owner, the standby, and those that follow the owner itself serve others. So
@@ -25,7 +26,7 @@ func (r *Relay) serves(t *topic, f Follow) bool {
 	case standby:
 		return t.standby.synced && !f.Direct
 	case follower:
-		return t.fed() && t.up.owner && !f.Direct
+		return t.fed() && t.up.owner && !f.Direct && r.hasAllFor(t, f)
 	}
 	return false
 }
@@ -113,9 +114,11 @@ func (r *Relay) redirect(t *topic, from string, req Request) {
 // serve begins to send a follower the log, from where both logs part.
 func (r *Relay) serve(t *topic, to string, f Follow) {
 	l := t.target()
-	c, inParts := r.copyForFollower(l, to, f) // the entries follow when they are visible
+	defersOlder := f.StateFirst && l.isWorthDeferring(r.olderPart)
+	c, inParts := r.copyForFollower(l, to, f, defersOlder || f.Skip) // the entries follow when they are visible
 	c.Ended = t.shownEnd()
 	b := Begin{Topic: Topic(t.name), Copy: c, Goal: l.visible, Tail: l.head(), Owner: t.knownOwner, Epoch: t.knownEpoch, Serial: f.Serial, InParts: inParts}
+	b.HasOlder = defersOlder || f.StateFirst && r.backfills[t.name] != nil
 	switch t.role {
 	case owner:
 		b.Owner, b.Epoch = r.cfg.Name, t.own.epoch
@@ -160,7 +163,7 @@ func (r *Relay) onUnfollow(t *topic, from string) {
 	if r.complete(t) && (t.own == nil || t.safe()) { // else the follower's copy may be the only other one
 		r.send(from, Released{Topic(t.name)})
 	} else {
-		r.send(from, Reset{Topic(t.name)})
+		r.send(from, Reset{Topic: Topic(t.name)})
 	}
 }
 
@@ -179,8 +182,12 @@ func (r *Relay) feedChildren(t *topic, visible uint64) {
 		c := t.children[name]
 		if c.sent < l.base { // it was too slow, and begins again with a hole
 			delete(t.children, name)
-			r.send(name, Reset{Topic(t.name)})
+			r.send(name, Reset{Topic: Topic(t.name)})
 			continue
+		}
+		if c.older != nil && r.backfills[t.name] == nil {
+			r.sendOlder(t, name, *c.older)
+			c.older = nil
 		}
 		hasEntries := visible <= c.sent && visible <= c.visible
 		hasNotesAndEnd := l.noted() == c.noted && ended == c.ended
@@ -197,7 +204,7 @@ func (r *Relay) feedChildren(t *topic, visible uint64) {
 func (r *Relay) dismissChildren(t *topic) {
 	for _, name := range slices.Sorted(maps.Keys(t.children)) {
 		delete(t.children, name)
-		r.send(name, Reset{Topic(t.name)})
+		r.send(name, Reset{Topic: Topic(t.name)})
 	}
 }
 

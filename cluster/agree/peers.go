@@ -21,6 +21,7 @@ type peer struct {
 	inGossip bool    // gossip has it in view
 	since    instant // when it became active, or this connection began
 	link     linkState
+	lag      peerLag
 	detour
 
 	negotiated uint8    // protocol version of the link or detour; 0: unknown
@@ -124,6 +125,9 @@ func (r *Relay) addPeer(m Member) *peer {
 
 // resetLink follows a change of the connection to a relay: what was under way with it begins again.
 func (r *Relay) resetLink(name string) {
+	if p := r.peers[name]; p != nil {
+		p.lag = peerLag{}
+	}
 	r.views++
 	r.mostReached = max(r.mostReached, r.Reached())
 	r.countMajority()

@@ -43,6 +43,9 @@ type Config struct {
 	// Expect is how many relays, this one included, a damaged log waits for at a cold start.
 	// One of them may have an intact copy.
 	Expect int
+
+	// StateFirst lets an edge open a topic before it has the older events. The caller must heed Backfill.
+	StateFirst bool
 }
 
 // Relay is one relay's part of the protocol. One goroutine calls its methods. After each call, Take returns what to send and to do.
@@ -72,6 +75,7 @@ type Relay struct {
 	surveyedAt uint64              // views when surveyed was last emptied
 
 	roundTrip func(peer string) time.Duration // see SetRoundTrip; nil: all are zero
+	linkLag   func(peer string) time.Duration // see SetLinkLag; nil: all are zero
 
 	topics   map[string]*topic
 	filled   int                    // topics that are not empty
@@ -83,11 +87,14 @@ type Relay struct {
 	takeovers takeoverDebts
 
 	endAnswers map[string][]endAnswer // by topic; kept here so that an idle topic does not pay for them
+	backfills  map[string]*backfill   // the same
+	skipping   map[string]bool        // the same: the next copy is to begin at the state
 
 	fixedRule ringbuf.Rule // of logs to which Config.Rules do not apply
 	memory    memory
 	displaced displaced
 	statePart int // bytes; statePartBytes except in tests
+	olderPart int // bytes; olderPartBytes except in tests
 
 	expirySuspended func(name string, fed bool) bool // see SuspendExpiry; nil: never
 
@@ -162,7 +169,7 @@ func New(cfg Config) *Relay {
 	}
 	r.key = r.newKey()
 	r.mostReached = r.Reached()
-	r.fixedRule.Limits, r.statePart = cfg.Limits, statePartBytes
+	r.fixedRule.Limits, r.statePart, r.olderPart = cfg.Limits, statePartBytes, olderPartBytes
 	return r
 }
 
@@ -181,6 +188,9 @@ func (r *Relay) Receive(now time.Time, from string, m Message) {
 		return
 	case recollection:
 		r.onRecollection(from, m)
+		return
+	case lagReport:
+		r.onLagReport(from, m)
 		return
 	case Survey:
 		r.onSurvey(from)
@@ -204,7 +214,7 @@ func (r *Relay) Receive(now time.Time, from string, m Message) {
 	case Released:
 		r.onReleased(t, from)
 	case Reset:
-		r.onReset(t, from)
+		r.onReset(t, from, m)
 	case Redirect:
 		r.onRedirect(t, from, m)
 	case Publish:
@@ -255,6 +265,10 @@ func (r *Relay) Receive(now time.Time, from string, m Message) {
 		r.onNextState(t, from, m)
 	case StatePart:
 		r.onStatePart(t, from, m)
+	case olderRequest:
+		r.onOlderRequest(t, from, m)
+	case olderEvents:
+		r.onOlderEvents(t, from, m)
 	case Want:
 		r.onWant(t, from, m)
 	case Sourced:

@@ -25,6 +25,7 @@ type scenario struct {
 	side   map[string]string // the relays that each one reaches
 	region map[string]string // by relay; see setRegions
 	old    string            // relays whose links speak protocol 1
+	edges  string            // relays with the role Edge, from the next connect on
 	mutate mutation
 
 	hasNoLabels bool // lost branches are offered as by earlier releases
@@ -76,6 +77,9 @@ func (s *scenario) members(names string) []Member {
 	members := membersOf(names)
 	for i := range members {
 		members[i].Region = s.region[members[i].Name]
+		if strings.Contains(s.edges, members[i].Name) {
+			members[i].Role = Edge
+		}
 	}
 	return members
 }

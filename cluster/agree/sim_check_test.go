@@ -168,7 +168,7 @@ func sameRelay(a, b uint64) bool { return drawer(a)/maxLives == drawer(b)/maxLiv
 func (c *checker) repeated(n *node, m Envelope) {
 	most := 20
 	switch m.Message.(type) {
-	case Entries, Append, Ack, Publish, Published: // one for each event
+	case Entries, Append, Ack, Publish, Published, olderEvents: // one for each event
 		most = 1000
 	}
 	if tenth := c.w.now / (100 * time.Millisecond); tenth != c.interval || c.sentCounts == nil {

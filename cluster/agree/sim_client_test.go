@@ -16,6 +16,8 @@ type ring struct {
 	since   time.Duration // when it became whole
 	readers []*subscriber
 	held    bool
+
+	lacksOlder bool // see Backfill
 }
 
 func (g *ring) head() uint64 { return g.base + uint64(len(g.entries)) }
@@ -57,6 +59,8 @@ func (n *node) decide(d Decision) {
 			}
 			s.follow(d.Route(s.place), false)
 		}
+	case Backfill:
+		n.backfill(d)
 	case Merged:
 		for _, s := range n.ring(d.Topic).readers {
 			if s.lost != (Position{}) {
@@ -219,6 +223,9 @@ func (s *subscriber) connect(n *node) {
 func (s *subscriber) opened() {
 	n := s.node
 	g := n.ring(s.topic)
+	if g.lacksOlder && s.needsOlder() {
+		return
+	}
 	if s.fresh {
 		s.restart(g)
 		s.state = reading

@@ -119,6 +119,8 @@ type end struct {
 	last     time.Duration // delivery of the last message: the order is kept
 	apart    time.Duration // when the two could last not reach each other
 	held     []func()      // sent during a cut; it arrives if the connection is still there afterwards
+
+	dropping map[string]bool // by topic; see congest
 }
 
 // gossip is what one relay (the observer) believes of another (the subject).
@@ -180,7 +182,7 @@ func (n *node) send(to string, m Message) {
 		return
 	}
 	e := n.links[peer.id]
-	if !e.up {
+	if e.drops(m) || !e.up {
 		return
 	}
 	if m = n.w.mutated(n, peer, m); m == nil {
@@ -420,7 +422,9 @@ func (w *world) boot(n *node) {
 		Name: n.name, Nonce: uint32(n.id*maxLives + n.life), Linger: 3 * time.Second,
 		Rules:    w.rules,
 		Patience: 5 * time.Second, History: w.plan.disks, Batch: w.plan.batch,
+		StateFirst: w.plan.farEdges,
 	})
+	n.r.olderPart = 100
 	if w.seed%5 == 3 {
 		n.r.statePart = 200 // followers fetch most states in parts
 	}

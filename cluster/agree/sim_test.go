@@ -41,6 +41,7 @@ type plan struct {
 	roll     bool          // nothing but a rolling restart, in which nobody may notice anything
 	trials   []trial       // one failure at a time, and nothing else
 	keyTTL   time.Duration // until the faults are over; 0: keys do not expire
+	farEdges bool          // see planFarEdges
 	think    time.Duration
 	length   time.Duration
 	faults   int
@@ -136,6 +137,7 @@ func newWorld(seed uint64) *world {
 		w.subs = append(w.subs, &subscriber{w: w, name: fmt.Sprintf("s%d", i+1), topic: topic, fresh: true, slow: i%3 == 2})
 	}
 	w.calm = calm
+	w.planFarEdges()
 	return w
 }
 
@@ -188,6 +190,9 @@ func (w *world) run() string {
 	}
 	if w.plan.small {
 		w.after(3*time.Second, func() { w.trim(0) })
+	}
+	if w.plan.small && w.plan.farEdges {
+		w.after(3*time.Second, w.congest)
 	}
 	if w.plan.roll {
 		w.after(3*time.Second, func() { w.roll(0) })

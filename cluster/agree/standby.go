@@ -6,6 +6,8 @@ type standbyState struct {
 	epoch  uint64
 	synced bool // the copy is complete
 	watch  watchState
+
+	asksForAll bool // see topic.needsWholeCopy
 }
 
 // onEnlist makes this relay the standby, unless it knows an owner with a better claim or has promised to wait for one.
@@ -53,6 +55,10 @@ func (r *Relay) becomeStandby(t *topic, from string, m Enlist) {
 	t.knownOwner, t.knownEpoch = from, m.Epoch
 	r.announceOwner(t, from, m.Epoch)
 	spans, head := t.copyFrom()
+	if t.needsWholeCopy(m) {
+		spans, head, t.standby.asksForAll = nil, 0, true
+	}
+	delete(r.skipping, t.name)
 	r.send(from, Enlisted{Topic(t.name), m.Epoch, spans, head})
 }
 
@@ -69,6 +75,10 @@ func (r *Relay) onAppend(t *topic, from string, m Append) {
 	}
 	if m.First {
 		t.goal = m.Visible
+		if s.asksForAll {
+			s.asksForAll = false
+			r.completeForStandby(t, &m.Copy)
+		}
 		r.checkCopy(t, from, &m.Copy)
 		r.receive(t, m.Copy)
 		t.rerouteUpTo = max(t.rerouteUpTo, t.target().head())

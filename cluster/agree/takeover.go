@@ -13,6 +13,7 @@ type candidateState struct {
 	asked     map[string]bool
 	answers   map[string]Have
 	fetchFrom string // whose log is being fetched; empty: the answers are not complete yet
+	isPrefix  bool   // that log is only the beginning of the best one
 }
 
 // startTakeover makes this relay a candidate: it should own the topic, and knows of nobody who does.
@@ -75,7 +76,7 @@ func (r *Relay) onInquire(t *topic, from string, m Inquire) {
 	t.unlearnOwner(from)
 	t.promise = promise{epoch: m.Epoch, to: from, before: t.promise.waived(from, m.Epoch).lasting(m.Epoch)}
 	l := t.target()
-	r.send(from, Have{Topic: Topic(t.name), Epoch: m.Epoch, Lineage: l.spans, Head: l.head()})
+	r.send(from, Have{Topic: Topic(t.name), Epoch: m.Epoch, Lineage: l.spans, Head: l.head(), ShortUpTo: l.shortUpTo()})
 }
 
 // ranksBefore says that relay a comes before b in the topic's order. Relays that may not own it come last.
@@ -157,6 +158,9 @@ func (r *Relay) decideTakeover(t *topic) {
 			top, c.fetchFrom = other, name
 		}
 	}
+	if older := t.olderEventsAt(c.answers[c.fetchFrom]); older != "" {
+		c.fetchFrom, c.isPrefix = older, true
+	}
 	if c.fetchFrom == "" && t.holed() {
 		c.fetchFrom = t.sameLogAt()
 	}
@@ -199,6 +203,11 @@ func (r *Relay) onPulled(t *topic, from string, m Pulled) {
 	}
 	r.checkCopy(t, from, &m.Copy)
 	r.receive(t, m.Copy)
+	if c := t.cand; c.isPrefix { // choose again, without that relay
+		c.answers[from], c.fetchFrom, c.isPrefix = Have{}, "", false
+		r.decideTakeover(t)
+		return
+	}
 	r.becomeOwner(t, m.Epoch, "takeover")
 }
 

@@ -167,6 +167,7 @@ func (r *Relay) reconcile(t *topic) {
 	r.settleLoss(t)
 	r.forward(t)
 	r.showStaged(t)
+	r.advanceBackfill(t)
 	r.announce(t)
 	if !t.marked { // else flush does it, after it has committed
 		r.resume(t)
@@ -200,6 +201,9 @@ func (r *Relay) announce(t *topic) {
 	}
 	if !t.opened && r.complete(t) && (t.open || t.pinned || len(t.wants) > 0 || !t.empty()) {
 		t.opened = true
+		if r.backfills[t.name] != nil {
+			r.decide(Backfill{Topic: t.name, IsPending: true})
+		}
 		r.decide(Opened{t.name, t.log.visibleRing()})
 	}
 	r.releaseEndAnswers(t)

@@ -18,9 +18,10 @@ func (r *Relay) Vouches(name string) (witness string, ok bool) {
 	switch t.role {
 	case follower:
 		witness, ok = r.firstHop(t.up.parent)
-		return witness, ok && t.fed()
+		return witness, ok && t.fed() && r.lagOf(t) <= maxLag
 	case standby:
-		return r.firstHop(t.standby.owner)
+		witness, ok = r.firstHop(t.standby.owner)
+		return witness, ok && r.lagOf(t) <= maxLag
 	}
 	if t.own.alone || t.empty() {
 		return "", true

@@ -14,6 +14,9 @@ import (
 // window is how many bytes may be written before the reader's acknowledgement has arrived.
 const window = 256 << 10
 
+// segment is how many bytes arrive at once on a throttled path.
+const segment = 1400
+
 // conn is one end of a connection.
 type conn struct {
 	host          *Host
@@ -142,6 +145,7 @@ type stream struct {
 	mu           sync.Mutex // guards what follows; held during no call
 	chunks       []chunk
 	due          time.Time // of the last chunk
+	sent         time.Time // when it has left
 	written      uint64
 	readBytes    uint64 // that the reader has taken
 	acked        uint64 // part of readBytes that the writer knows of
@@ -236,13 +240,24 @@ func (s *stream) send(b []byte, back *fault) (int, error) {
 			return 0, syscall.EPIPE
 		}
 	}
-	n := min(len(b), window-int(s.written-s.acked))
+	f, room := s.path.state.Load(), window
+	if f.rate > 0 {
+		b = b[:min(len(b), segment)]
+		room = int(float64(f.rate) * (f.delay + 250*time.Millisecond).Seconds())
+	}
+	n := min(len(b), room-int(s.written-s.acked))
 	if n <= 0 {
 		return 0, nil
 	}
 	s.written += uint64(n)
 	s.path.streamBytes.Add(uint64(n))
-	if due := time.Now().Add(s.path.state.Load().randomDelay()); due.After(s.due) {
+	if now := time.Now(); f.rate == 0 || s.sent.Before(now) {
+		s.sent = now
+	}
+	if f.rate > 0 {
+		s.sent = s.sent.Add(time.Duration(n) * time.Second / time.Duration(f.rate))
+	}
+	if due := s.sent.Add(f.randomDelay()); due.After(s.due) {
 		s.due = due
 	}
 	s.chunks = append(s.chunks, chunk{append([]byte(nil), b[:n]...), s.due})

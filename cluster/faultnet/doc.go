@@ -17,5 +17,5 @@
 // All waiting is on channels and timers, so a network works in a testing/synctest bubble. Stats tell what each path carried, lost and held
 // back, so that a test can check that its faults had an effect.
 //
-// The package starts no goroutines, and does not limit bandwidth.
+// The package starts no goroutines.
 package faultnet

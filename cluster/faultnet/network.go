@@ -76,6 +76,12 @@ func (n *Network) Delay(from, to []string, delay, jitter time.Duration) {
 	n.change(from, to, func(f *fault) { f.delay, f.jitter = delay, jitter })
 }
 
+// Throttle limits each connection on these paths to so many bytes a second; 0: no limit. Its writer can
+// be a quarter of a second ahead of the wire.
+func (n *Network) Throttle(from, to []string, bytesPerSecond int) {
+	n.change(from, to, func(f *fault) { f.rate = bytesPerSecond })
+}
+
 // Drop loses a share, from 0 to 1, of the packets from from to to. Connections lose nothing.
 func (n *Network) Drop(from, to []string, share float64) {
 	n.change(from, to, func(f *fault) { f.loss = share })

@@ -12,6 +12,7 @@ type fault struct {
 	paused        [2]bool // the sender, the receiver
 	delay, jitter time.Duration
 	loss          float64       // share of packets
+	rate          int           // bytes a second of each connection; 0: no limit
 	changed       chan struct{} // closed when this state is replaced
 }
 

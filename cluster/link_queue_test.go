@@ -3,7 +3,10 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,8 +56,8 @@ func TestLinkParts(t *testing.T) {
 		if d := cmp.Diff(want, got); d != "" {
 			t.Error(d)
 		}
-		if n := a.lag(); n != 0 || len(a.long.topics) != 0 {
-			t.Errorf("%d bytes wait still, of %v", n, a.long.topics)
+		if n := a.lag(); n != 0 || len(a.queues.byLane) != 0 {
+			t.Errorf("%d bytes wait still, of %v", n, a.queues.byLane)
 		}
 		cancel()
 		<-ended
@@ -92,5 +95,78 @@ func TestLargeTopic(t *testing.T) {
 	second.rings.wait(t, "all events", func() bool { return len(second.rings.shown["t"]) == events })
 	if links := second.links.status("r1").Links; links != 1 {
 		t.Errorf("the copy took %d links", links)
+	}
+}
+
+// Whatever is queued and dropped, the receiver can read the frames, and gets each lane's other messages in order.
+func TestQueuesKeepEachTopicsOrder(t *testing.T) {
+	for seed := range uint64(40) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var queues topicQueues
+		var frames []byte
+		want := map[string][]uint64{} // the messages that cannot be dropped
+		for serial := range uint64(200) {
+			topic := fmt.Sprint("t", random.IntN(4))
+			switch random.IntN(8) {
+			case 0:
+				queues.drop(lane{topic: topic}, agree.PriorityEvents)
+			case 1, 2, 3:
+				frames, _ = queues.appendFrames(frames, []int{fairPart, maxFrame}[random.IntN(2)])
+			default:
+				priority := agree.PriorityEvents
+				if serial%2 == 0 {
+					priority, want[topic] = agree.PriorityCopy, append(want[topic], serial)
+				}
+				body := make([]byte, []int{10, 10, 2 * fairPart, maxFrame + 10}[random.IntN(4)])
+				m := agree.Entries{Topic: agree.Topic(topic), Entries: []agree.Entry{{Body: body}}, Visible: serial}
+				queues.add(lane{topic: topic}, queuedMessage{text: agree.AppendMessage(nil, m), priority: priority})
+			}
+		}
+		for turns := 0; queues.bytes > 0; turns++ {
+			if turns > 10_000 {
+				t.Fatalf("seed %d: %d bytes are stuck", seed, queues.bytes)
+			}
+			frames, _ = queues.appendFrames(frames, fairPart)
+		}
+		got := map[string][]uint64{}
+		err := newLink("a", wire{Reader: bytes.NewReader(frames)}).read(each(func(m agree.Message) {
+			if serial := m.(agree.Entries).Visible; serial%2 == 0 {
+				got[m.About()] = append(got[m.About()], serial)
+			}
+		}))
+		if d := cmp.Diff(want, got); d != "" || !errors.Is(err, io.EOF) {
+			t.Fatalf("seed %d: %v: %s", seed, err, d)
+		}
+	}
+}
+
+// An edge of an earlier release cannot skip, and keeps all its events.
+func TestOnlyEdgesThatCanSkipDo(t *testing.T) {
+	for _, x := range []struct {
+		name          string
+		isEdge, skips bool
+		features      agree.Features
+	}{
+		{"an edge", true, true, agree.SupportedFeatures()},
+		{"an older edge", true, false, agree.SupportedFeatures() &^ agree.FeatureSkipping},
+		{"a hub", false, false, agree.SupportedFeatures()},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			skipped := false
+			l := newLink("b", wire{route: &route{fromEdge: true}, features: x.features, reportSkip: func(string) { skipped = true }})
+			l.wire.route.toEdge.Store(x.isEdge)
+			events := agree.Entries{Topic: "t", Entries: []agree.Entry{{Body: make([]byte, 2*fairPart)}}}
+			l.queue(events)
+			time.Sleep(skipAge)
+			if l.reviewQueues(); skipped {
+				t.Errorf("%s skips after %v", x.name, skipAge)
+			}
+			time.Sleep(pingEvery)
+			lags := l.reviewQueues()
+			l.queue(events)
+			if isEmpty := l.queues.bytes == 0; skipped != x.skips || isEmpty != x.skips || lags["t"] < skipAge {
+				t.Errorf("%s skips: %v, has %d bytes queued, and a lag of %v", x.name, skipped, l.queues.bytes, lags["t"])
+			}
+		})
 	}
 }

@@ -1,0 +1,226 @@
+package agree
+
+import (
+	"slices"
+
+	"freshet/ringbuf"
+)
+
+// An edge that begins a topic gets the state first, and the older events later. The package comment
+// has the design.
+
+const (
+	// olderPartBytes is about the size of one olderEvents. A log up to this size is not worth a second
+	// request: it fits into a new connection's first round trip.
+	olderPartBytes = 16 << 10
+
+	tagStateFirst tag = 30 // Follow.StateFirst
+	tagSkip       tag = 31 // Follow.Skip, Reset.Skip
+	tagHasOlder   tag = 32 // Begin.HasOlder
+	tagShortUpTo  tag = 33 // Have.ShortUpTo
+)
+
+type (
+	// olderRequest asks the parent for its events up to a sequence.
+	olderRequest struct {
+		Topic
+		Serial uint64 // of the Follow
+		UpTo   uint64
+	}
+	// olderEvents is a part of the answer. The last part has the rest of a Copy of the parent's log.
+	olderEvents struct {
+		Topic
+		Serial uint64
+		Copy   Copy
+		IsLast bool
+		Goal   uint64 // the state lacks the keys that have changed up to here
+	}
+)
+
+// Backfill says whether the events before the beginning of a topic's log are still to come. With
+// IsPending it precedes Opened. While that holds, a subscriber who needs them must wait.
+type Backfill struct {
+	Topic     string
+	IsPending bool
+	Log       *ringbuf.Ring // replaces the log, and has all its events at the same positions; nil: it stays
+}
+
+func (Backfill) decision() {}
+
+// A backfill is the older events that an edge waits for.
+type backfill struct {
+	upTo    Position // the log's base
+	serial  uint64   // of the Follow under which they were asked for; 0: they were not
+	entries []Entry
+	last    *olderEvents // nil: more parts follow
+}
+
+// wantsStateFirst reports whether this relay may begin a topic without its older events.
+func (r *Relay) wantsStateFirst(t *topic) bool {
+	isNew := t.log.blank() && !t.opened && t.staged == nil && t.damage == nil
+	return r.cfg.StateFirst && r.self().Role == Edge && isNew && !t.pinned && !isInternal(t.name)
+}
+
+// isWorthDeferring reports whether the state alone is much less than the whole log. The older events
+// bring a state once more.
+func (l *Log) isWorthDeferring(least int) bool {
+	return l.ring != nil && l.ended == 0 && l.ring.LogBytes() > max(least, 2*l.ring.StateBytes())
+}
+
+// hasAllFor reports whether a follower needs none of the older events that this relay waits for, or
+// can wait for them too.
+func (r *Relay) hasAllFor(t *topic, f Follow) bool {
+	b := r.backfills[t.name]
+	return b == nil || f.StateFirst || f.Skip || f.Head >= b.upTo.Seq
+}
+
+// sendOlder answers an olderRequest.
+func (r *Relay) sendOlder(t *topic, to string, q olderRequest) {
+	l := t.target()
+	last := olderEvents{Topic: q.Topic, Serial: q.Serial, IsLast: true, Goal: l.visible}
+	if l.base < q.UpTo && q.UpTo <= l.visible {
+		last.Copy = l.copyFor(nil, 0, q.UpTo)
+		last.Copy.Records = nil // see serve
+	}
+	entries, size := last.Copy.Entries, 0
+	first := 0
+	for i := range entries {
+		if size += entries[i].size(); size >= r.olderPart {
+			r.send(to, olderEvents{Topic: q.Topic, Serial: q.Serial, Copy: Copy{Entries: entries[first : i+1]}})
+			first, size = i+1, 0
+		}
+	}
+	last.Copy.Entries = entries[first:]
+	r.send(to, last)
+}
+
+func (r *Relay) onOlderRequest(t *topic, from string, m olderRequest) {
+	if c := t.children[from]; c != nil { // else it was sent a Reset
+		c.older = &m
+		t.mark(r)
+	}
+}
+
+func (r *Relay) onOlderEvents(t *topic, from string, m olderEvents) {
+	b := r.backfills[t.name]
+	if b == nil || t.up.parent != from || b.serial != m.Serial || b.last != nil {
+		return
+	}
+	b.entries = append(b.entries, m.Copy.Entries...)
+	if m.IsLast {
+		b.last = &m
+	}
+}
+
+// advanceBackfill asks for the older events, puts them before the log, or gives them up. Each new
+// parent is asked again.
+func (r *Relay) advanceBackfill(t *topic) {
+	b, l := r.backfills[t.name], t.log
+	switch {
+	case b == nil:
+	case l.base != b.upTo.Seq || !l.has(b.upTo) || l.ended.Erased(): // they would be evicted, or are of a lost branch
+		r.endBackfill(t, nil)
+	case t.role == standby && t.standby.synced: // see completeForStandby
+		r.endBackfill(t, nil)
+	case !t.fed() || t.staged != nil:
+	case !r.supports(t.up.parent, FeatureSkipping):
+		r.endBackfill(t, nil)
+	case b.serial != t.up.serial:
+		*b = backfill{upTo: b.upTo, serial: t.up.serial}
+		r.send(t.up.parent, olderRequest{Topic(t.name), b.serial, b.upTo.Seq})
+	case b.last == nil || l.visible < b.last.Goal:
+	case !l.isPrecededBy(b.last.Copy.Base, b.entries):
+		r.endBackfill(t, nil)
+	default:
+		t.log = l.rebuild(&b.last.Copy, append(b.entries, l.after(l.base, l.head())...))
+		r.endBackfill(t, t.log.ring)
+	}
+}
+
+func (r *Relay) endBackfill(t *topic, extended *ringbuf.Ring) {
+	delete(r.backfills, t.name)
+	if t.opened {
+		r.decide(Backfill{Topic: t.name, Log: extended})
+	}
+	t.mark(r) // followers may wait for the same events
+}
+
+// isPrecededBy reports whether entries are all of this log from a sequence up to its base.
+func (l *Log) isPrecededBy(base uint64, entries []Entry) bool {
+	for i := range entries {
+		if entries[i].Seq != base+1+uint64(i) || !l.has(entries[i].Position) {
+			return false
+		}
+	}
+	return len(entries) > 0 && base+uint64(len(entries)) == l.base
+}
+
+// rebuild returns the log that this relay would have by now, had it begun with that copy. entries are
+// all after the copy's base, up to this log's head.
+func (l *Log) rebuild(c *Copy, entries []Entry) *Log {
+	next := newLog(l.limits)
+	if c.Base > 0 {
+		next.restart(c.Base, l.spans)
+		next.setState(c.State, c.Detail)
+	}
+	next.addRecords(c.Records)
+	for _, m := range slices.Concat(c.Marks, l.newestPulls()) {
+		next.notePull(m)
+	}
+	for _, e := range entries {
+		next.append(&e)
+	}
+	next.spans, next.ended = l.spans, l.ended
+	next.apply(c.Notes)
+	next.apply(l.allNotes(l.head()))
+	if l.visible > next.visible {
+		next.show(l.visible)
+	}
+	next.notes = l.notes // followers count them
+	return next
+}
+
+// needsWholeCopy reports whether an edge that becomes the standby must ask as if it had no log.
+func (t *topic) needsWholeCopy(m Enlist) bool {
+	l := t.log
+	shared, _ := common(l.spans, l.head(), m.Lineage, m.Head)
+	return l.isShort && t.staged == nil && t.damage == nil && shared == l.head()
+}
+
+// completeForStandby takes the older events from a whole copy, and makes that a copy of what follows the log.
+func (r *Relay) completeForStandby(t *topic, c *Copy) {
+	l := t.log
+	c.Common, c.Anew = l.head(), c.Base > l.head()
+	if c.Base > l.visible {
+		return
+	}
+	known := min(l.head()-c.Base, uint64(len(c.Entries)))
+	t.log = l.rebuild(c, c.Entries[:known])
+	r.endBackfill(t, t.log.visibleRing())
+}
+
+// shortUpTo returns Have.ShortUpTo.
+func (l *Log) shortUpTo() uint64 {
+	if l.isShort {
+		return l.base
+	}
+	return 0
+}
+
+// olderEventsAt returns a relay whose log is a beginning of the best one, and has older events that
+// both the best one and this candidate's lack; empty: there is none.
+func (t *topic) olderEventsAt(best Have) (name string) {
+	l := t.target()
+	head := l.head()
+	if shared, _ := common(l.spans, head, best.Lineage, best.Head); shared < head || head >= best.ShortUpTo {
+		return ""
+	}
+	for other, a := range t.cand.answers {
+		shared, _ := common(a.Lineage, a.Head, best.Lineage, best.Head)
+		bridges := a.ShortUpTo == 0 && shared == a.Head && a.Head >= best.ShortUpTo
+		if bridges && (a.Head > head || a.Head == head && other < name) {
+			name, head = other, a.Head
+		}
+	}
+	return name
+}

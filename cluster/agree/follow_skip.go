@@ -1,0 +1,55 @@
+package agree
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// An edge that cannot keep up skips, as a slow viewer does. Its parent's link drops the events that
+// wait, and the edge goes on from the parent's state, as if the parent had evicted its whole log:
+//
+//	edge ◄──Reset, Skip─── parent
+//	     ───Follow, Skip─►
+//	     ◄──Begin─────────            the state in one message, which needs no later event to be shown
+//
+// So each attempt shows newer values, however slow the link is. The edge does not fetch the events
+// that it has skipped.
+
+// skipPatience is how long an edge that skips waits for its region's parent, which skips too. Asking
+// the owner instead would put the topic on the slow path twice.
+const skipPatience = 8 * time.Second
+
+// Skip says that the link to an edge with FeatureSkipping has dropped a topic's messages with
+// PriorityEvents. The link must drop further ones until the Reset with Skip that this call sends.
+func (r *Relay) Skip(now time.Time, peer, name string) {
+	r.set(now)
+	r.send(peer, Reset{Topic: Topic(name), Skip: true})
+	if t := r.topics[name]; t != nil {
+		delete(t.children, peer)
+		r.reconcile(t)
+		r.flush()
+	}
+}
+
+// beginSkip follows a parent's Reset with Skip. Edges that follow from here are as far behind.
+func (r *Relay) beginSkip(t *topic, parent string) {
+	if r.self().Role != Edge {
+		return
+	}
+	put(&r.skipping, t.name, true)
+	r.decide(Notice{t.name, "skip", parent})
+	for _, name := range slices.Sorted(maps.Keys(t.children)) {
+		delete(t.children, name)
+		r.send(name, Reset{Topic: Topic(t.name), Skip: true})
+	}
+}
+
+// copyFromState returns a copy that has no events up to the visible head, but the state there.
+func (l *Log) copyFromState(f Follow) Copy {
+	c := l.copyLogFor(f.Lineage, f.Head, 0)
+	if l.visible > c.Base {
+		c.Base, c.Anew, c.Notes = l.visible, true, l.allNotes(l.visible)
+	}
+	return c
+}

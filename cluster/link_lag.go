@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"time"
+
+	"freshet/cluster/agree"
+)
+
+const (
+	// leastQueueLag is for how long a topic's message may be queued without a report.
+	leastQueueLag = pingEvery
+	// slowLinkLag is the lag from which a link is watched closely.
+	slowLinkLag = time.Second
+
+	// An edge skips a topic's events if they have waited for skipAge, or if more than skipBytes wait
+	// on its link and the topic has at least an equal share of them. skipBytes is the largest log.
+	skipAge   = 8 * time.Second
+	skipBytes = 256 << 20
+)
+
+// linkProof is the link's age at which the peer had written nothing that is still on its way. It needs
+// no agreement of the clocks: the peer answers a ping after it was sent, and makes its own pings at
+// least pingEvery apart. Only the link's reader writes it.
+type linkProof struct{ atomic.Int64 }
+
+func (p *linkProof) noteAnswer(age, roundTrip time.Duration) {
+	p.Store(max(p.Load(), int64(age-max(roundTrip, 0))))
+}
+
+func (p *linkProof) notePing(age time.Duration) { p.Store(min(p.Load()+int64(pingEvery), int64(age))) }
+
+// inputLag returns for how long a message that the peer has written may have been on its way.
+func (l *link) inputLag() time.Duration { return time.Duration(l.age() - l.proof.Load()) }
+
+// lagFrom is link.inputLag; 0 without a link.
+func (ls *Links) lagFrom(name string) time.Duration {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if p := ls.peers[name]; p != nil && p.link != nil {
+		return p.link.inputLag()
+	}
+	return 0
+}
+
+// reviewQueues makes edges skip what has waited too long. It returns the lags of the other queues, by
+// relay and topic, and whether anything is late on a link, in either direction.
+func (ls *Links) reviewQueues() (queued map[string]map[string]time.Duration, isLate bool) {
+	for _, l := range ls.current() {
+		lags := l.reviewQueues()
+		if len(lags) > 0 {
+			if queued == nil {
+				queued = map[string]map[string]time.Duration{}
+			}
+			queued[l.peer] = lags
+		}
+		isLate = isLate || len(lags) > 0 || l.inputLag() > slowLinkLag
+	}
+	return queued, isLate
+}
+
+// current returns the links, in no order.
+func (ls *Links) current() []*link {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	links := make([]*link, 0, len(ls.peers))
+	for _, p := range ls.peers {
+		if p.link != nil {
+			links = append(links, p.link)
+		}
+	}
+	return links
+}
+
+func (l *link) reviewQueues() (lags map[string]time.Duration) {
+	l.mu.Lock()
+	if len(l.queues.byLane)+len(l.skipping) == 0 {
+		l.mu.Unlock()
+		return nil
+	}
+	lags = map[string]time.Duration{}
+	now := time.Duration(l.age())
+	var skipped []string
+	for _, q := range l.queues.byLane {
+		if lag := now - q.messages[0].queued; lag >= leastQueueLag && !q.isBackfill {
+			lags[q.topic] = lag
+		}
+		if since, ok := l.queues.oldestEvents(q); ok && now-since > skipAge && l.skip(q) {
+			skipped = append(skipped, q.topic)
+		}
+	}
+	for topic := range l.skipping {
+		lags[topic] = max(lags[topic], skipAge)
+	}
+	l.mu.Unlock()
+	for _, topic := range skipped {
+		l.wire.reportSkip(topic)
+	}
+	return lags
+}
+
+// exceedsBound reports whether a queue must be dropped to bound the link's memory. The caller holds mu.
+func (l *link) exceedsBound(q *topicQueue) bool {
+	return l.queues.bytes > skipBytes && q.bytes >= l.queues.bytes/len(l.queues.byLane)
+}
+
+// skip drops a topic's events until the protocol has told the peer, and reports whether the peer can
+// skip. If so, the caller must call wire.reportSkip once it has released mu.
+func (l *link) skip(q *topicQueue) bool {
+	if !l.wire.route.isToEdge() || l.wire.features&agree.FeatureSkipping == 0 {
+		return false
+	}
+	if l.skipping == nil {
+		l.skipping = map[string]bool{}
+	}
+	l.skipping[q.topic] = true
+	l.queues.drop(q.lane, agree.PriorityEvents)
+	return true
+}

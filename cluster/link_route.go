@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// A route is what gossip says about the two ends of a link. A nil route joins relays that may own topics.
+type route struct {
+	fromEdge bool
+	toEdge   atomic.Bool
+}
+
+func (r *route) isToEdge() bool { return r != nil && r.toEdge.Load() }
+func (r *route) hasEdge() bool  { return r != nil && (r.fromEdge || r.toEdge.Load()) }
+
+// isFair reports whether the link may be slow, so that a follower's events take turns by topic. Between
+// nearby relays that may own topics, one queue for all is cheaper.
+func (l *link) isFair() bool { return l.wire.route.hasEdge() || l.far() }
+
+const (
+	// silentTrips is how many round trips a link with an edge may be silent beyond maxSilence. TCP's
+	// retransmission timeout is about two of them at first, and doubles with each further loss.
+	silentTrips    = 8
+	maxEdgeSilence = 5 * time.Second
+	// missedAfter is the silence that ends any link once another relay has lost the peer too.
+	missedAfter = 2*pingEvery + silenceCheck
+)
+
+// silenceLimit returns after how long a silence the link ends. No failover waits for an edge's link; see
+// Links.endIfSilent.
+func (l *link) silenceLimit() time.Duration {
+	if !l.wire.route.hasEdge() {
+		return maxSilence
+	}
+	roundTrip := min(max(time.Duration(l.delay.Load()), 0), maxRoundTrip)
+	return min(maxSilence+silentTrips*roundTrip, maxEdgeSilence)
+}
+
+// endIfSilent is called when another relay has lost a peer, and wants to take over its topics. A patient
+// link to that peer would prevent that, so it ends now if it is silent too. The result says whether it did.
+func (ls *Links) endIfSilent(name string) bool {
+	ls.mu.Lock()
+	var l *link
+	if p := ls.peers[name]; p != nil {
+		l = p.link
+	}
+	ls.mu.Unlock()
+	if l == nil || !l.wire.route.hasEdge() || l.handling.Load() || time.Since(l.heardAt()) < missedAfter {
+		return false
+	}
+	l.end(errSilent)
+	return true
+}
+
+// tuneSocket adapts the connection to its path, once that is known. The link's writer calls it.
+func (l *link) tuneSocket() {
+	s := l.wire.socket
+	if s == nil || s.raw == nil {
+		return
+	}
+	if !l.out.isUnsentLimited && l.isFair() {
+		l.out.isUnsentLimited = true
+		s.raw.limitUnsent(fairPart) // what the kernel holds can be neither overtaken nor skipped
+	}
+	if l.congestion.Load() == nil && l.measured.Load() {
+		l.congestion.Store(new(s.raw.chooseCongestionControl()))
+	}
+}
+
+// congestionControl returns the name of the algorithm with which this side sends; "": it is not known.
+func (l *link) congestionControl() string {
+	if name := l.congestion.Load(); name != nil {
+		return *name
+	}
+	return ""
+}
