@@ -52,6 +52,8 @@ type metrics struct {
 	posts   map[posted]prometheus.Counter
 	hits    limitHits
 	batches *prometheus.CounterVec // refused, by batchLimit
+
+	mirrorStreams *prometheus.CounterVec // by congestion control
 }
 
 func (m *metrics) joined(how joined) { m.joins[how].Inc() }
@@ -86,6 +88,9 @@ func newMetrics(r *Relay) *metrics {
 	for _, name := range []batchLimit{limitBatchItems, limitBatchEvents, limitBatchBytes, limitBatchFanout, limitBatchMemory} {
 		m.batches.WithLabelValues(string(name))
 	}
+	m.mirrorStreams = register.NewCounterVec(prometheus.CounterOpts{
+		Name: "freshet_relay_mirror_streams_total", Help: "Streams that mirrors have opened here, by the TCP algorithm with which they are sent.",
+	}, []string{"congestion_control"})
 	if r.config.HTTP3 != nil {
 		m.invited = register.NewCounter(prometheus.CounterOpts{Name: "freshet_relay_http3_invitations_total", Help: "Answers that told the client of HTTP/3."})
 	}

@@ -95,8 +95,7 @@ func (a *arrival) beginStream() *refusal {
 	if u := a.upgrade; u != nil {
 		stream = u.accept(a.w.Header(), sub.Stream(a.holder, u.session.Encoder()))
 	} else if a.wanted.Mirror {
-		stream = sub.ReplicateWithin(a.holder, a.format.backlog)
-		a.mirrorHeaders()
+		stream = a.replicate()
 	} else {
 		a.format.Gzip = a.format.Gzip && sub.CanCompleteGzip()
 		stream = sub.SSE(a.holder, a.format.SSEOptions)
@@ -118,6 +117,9 @@ func (a *arrival) beginStream() *refusal {
 // take lets the engine send the response.
 func (a *arrival) take(body push.Body, fanouts ...push.Fanout) {
 	body, a.taken = recordOf(a.w).stream(body), true
+	if a.wanted.Mirror {
+		body = &mirrorBody{push.Wrapper{Body: body}, a.relay}
+	}
 	if err := a.engine.Take(a.w, a.request, body, fanouts...); err != nil {
 		body.Close(err)
 	}

@@ -50,7 +50,9 @@ func parseMirror(req *http.Request, query url.Values, names []string) (wanted to
 	}
 	wanted = topic.Request{Parts: []topic.Part{{Topic: names[0], From: from}}, Mirror: true}
 	wanted.Pulses = query.Get("pulse") == "true"
-	return wanted, format{route: query.Has("route"), backlog: backlogOf(req)}, problem
+	wanted.StateFirst = req.Header.Get(replication.StateFirstHeader) == "1"
+	deflates := req.Header.Get(replication.DeflateHeader) == "1"
+	return wanted, format{route: query.Has("route"), backlog: backlogOf(req), deflates: deflates}, problem
 }
 
 // backlogOf returns the value of replication.BacklogHeader; 0 = there is none.
@@ -67,6 +69,27 @@ func (a *arrival) mirrorHeaders() {
 	if a.subscription != nil && a.subscription.HasPulses() {
 		h.Set(replication.PulseHeader, "true")
 	}
+}
+
+// replicate returns the stream of a mirror, and sets its headers.
+func (a *arrival) replicate() push.Body {
+	a.mirrorHeaders()
+	if !a.format.deflates {
+		return a.subscription.ReplicateWithin(a.holder, a.format.backlog)
+	}
+	a.w.Header().Set(replication.DeflateHeader, "1")
+	return a.subscription.ReplicateDeflated(a.holder, a.format.backlog)
+}
+
+// A mirrorBody has the engine choose the congestion control for a path between relays.
+type mirrorBody struct {
+	push.Wrapper
+	relay *Relay
+}
+
+// SendsToRelay is called with the algorithm that the connection has.
+func (b *mirrorBody) SendsToRelay(congestionControl string) {
+	b.relay.metrics.mirrorStreams.WithLabelValues(congestionControl).Inc()
 }
 
 func (a *arrival) sendRoute() {

@@ -24,6 +24,7 @@ type format struct {
 	eventSource      bool            // its Accept names text/event-stream, as that of an EventSource does
 	charset          bool            // Content-Type names the charset
 	route            bool            // a mirror asks only where its id leads
+	deflates         bool            // a mirror accepts replication.DeflateHeader
 	backlog          int             // of a mirror, see replication.BacklogHeader; 0 = no limit
 	lastID           string          // "" = none
 }

@@ -3,6 +3,7 @@ package mirror
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"freshet/ringbuf"
 )
@@ -12,6 +13,9 @@ type Topic struct {
 	Name  string
 	Ring  *ringbuf.Ring // for reading only
 	Ended bool
+
+	Behind  time.Duration // since it was last known to be current, if viewers are marked for that; else 0
+	Skipped time.Time     // when it last skipped events; zero = never
 }
 
 // Topics returns, sorted by name, the first limit topics that have a prefix and sort behind after.
@@ -19,7 +23,7 @@ func (m *Mirror) Topics(prefix, after string, limit int) (list []Topic) {
 	for _, r := range m.all() {
 		r.update(func() {
 			if r.name > after && strings.HasPrefix(r.name, prefix) && r.ring != nil && r.refusal == nil {
-				list = append(list, Topic{r.name, r.ring, r.ended})
+				list = append(list, Topic{r.name, r.ring, r.ended, r.lag(time.Now()), r.skipped})
 			}
 		})
 	}

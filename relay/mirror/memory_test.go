@@ -42,7 +42,7 @@ func TestLittleMemoryCopiesOnce(t *testing.T) {
 
 func TestLogLargerThanMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := newOrigin(t, largeLimits)
+		o := newOrigin(t, largeLimits, except("*")) // so that the bytes sent show what was copied
 		o.change("POST", "t?key=early", "once")
 		first := o.relay.Topics().CompleteLog("t").Head()
 		o.fill("t", 300, 3)
@@ -55,9 +55,10 @@ func TestLogLargerThanMemory(t *testing.T) {
 			t.Errorf("the upstream sent %d bytes", sent)
 		}
 
-		// An upstream that ignores the header, as 0.2.0 does, is asked rarely.
+		// An upstream that ignores the headers, as 0.2.0 does, is asked rarely.
 		old := &site{t: t, handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 			req.Header.Del(replication.BacklogHeader)
+			req.Header.Del(replication.StateFirstHeader)
 			o.handler.ServeHTTP(w, req)
 		})}
 		old.restore()

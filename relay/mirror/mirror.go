@@ -20,11 +20,15 @@
 // topic's first viewer begins, so the mirror's clock must agree with the cluster's. A topic whose state
 // does not fit in memory is refused with a 503 that names limits.memory.
 //
+// A topic's first viewer waits only for the state, and the older events follow (backfill.go). A mirror that
+// falls behind the upstream's log gets a new copy. If the log outruns that too, the upstream ends it with
+// the state at its head, so the mirror skips and never freezes (lag.go reports both).
+//
 // Of a log larger than half of the memory, a replica copies the state and the newest events. A state
 // that has lost keys to eviction is copied again once there is room (memory.go). A viewer that has the
 // partial state gets the missing keys only when they change, or with its next initial state.
 //
-// Run owns the goroutines: one for each control stream, one for each replica, one for the
+// Run owns the goroutines: one for each control stream, one for each replica and backfill, one for the
 // reports, and one for each id that is being resolved. Locks are taken in the order Mirror.mu, replica.mu, and then
 // memory.ranking or those of the Set.
 package mirror
@@ -75,6 +79,9 @@ type Mirror struct {
 	pulls     *clients.Quota
 	metrics   metrics
 
+	backfills chan struct{} // a semaphore
+	lagLog    lagLog
+
 	invited      chan struct{} // see inviteReport
 	reportWarned time.Time     // owned by the goroutine of the reports
 
@@ -104,6 +111,7 @@ func New(c Config) *Mirror {
 	m.tried = make(chan struct{})
 	m.invited = make(chan struct{}, 1)
 	m.shares = shares{clients.DefaultShare, map[string]*shortage{}, map[netip.Addr]map[*replica]bool{}}
+	m.backfills = make(chan struct{}, maxBackfills)
 	m.queries = make(chan struct{}, maxQueries)
 	m.link.Store(&link{err: errors.New("no upstream has responded yet"), replaced: make(chan struct{})})
 	m.SetToken("")
@@ -186,8 +194,8 @@ func (*Mirror) Pulls(string) bool { return true }
 
 // Follow implements topic.Upstream. It returns when the upstream refuses the topic, so that new
 // subscribers are refused, too.
-func (m *Mirror) Follow(ctx context.Context, name string, client netip.Addr, _ string, opened func()) error {
-	r, err := m.acquire(name, client)
+func (m *Mirror) Follow(ctx context.Context, name string, client netip.Addr, lastEventID string, opened func()) error {
+	r, err := m.acquire(name, client, lastEventID != "")
 	if err != nil {
 		return err
 	}
@@ -211,7 +219,7 @@ func (m *Mirror) Follow(ctx context.Context, name string, client netip.Addr, _ s
 }
 
 // acquire finds or starts the replica of a topic. The caller must release it.
-func (m *Mirror) acquire(name string, client netip.Addr) (*replica, error) {
+func (m *Mirror) acquire(name string, client netip.Addr, resumes bool) (*replica, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.running.Err(); err != nil {
@@ -220,6 +228,7 @@ func (m *Mirror) acquire(name string, client netip.Addr) (*replica, error) {
 	r := m.replicas[name]
 	if r == nil {
 		r = newReplica(m, name, client)
+		r.isResumed = resumes
 		if err := m.admit(r); err != nil {
 			r.cancel()
 			return nil, err

@@ -157,7 +157,7 @@ func (p *pull) run() (err error) {
 	p.token = r.mirror.tokenFor(r.name)
 	req := request{topic: r.name, token: p.token, pulses: r.mirror.topics.HasPulses()}
 	r.update(func() {
-		req.backlog = max(1, int(r.mirror.limit.Load()/2)>>(2*r.overflows))
+		req.backlog, req.stateFirst = r.backlog(), r.ring == nil && !r.isResumed
 		if p.continues = r.ring != nil && r.ring.Head().Seq > 0 && !r.needsCopy; p.continues {
 			req.lastID = r.ring.Head().String()
 		}
@@ -189,6 +189,9 @@ func (p *pull) run() (err error) {
 		}
 	}
 }
+
+// backlog returns how many bytes of the log a copy may have. The replica is locked.
+func (r *replica) backlog() int { return max(1, int(r.mirror.limit.Load()/2)>>(2*r.overflows)) }
 
 // readEvents appends an event and those that arrived with it, so that they share a wake-up.
 func (p *pull) readEvents(payload []byte) (err error) {
@@ -247,6 +250,7 @@ func (p *pull) confirm(status replication.Status) {
 		p.connected, p.continues = true, true
 		r.upstream, r.since, r.hangUp = p.from, time.Now(), func() { s.cancel(io.EOF) }
 		if s.clock == nil {
+			r.current = currency{}
 			r.mirror.pullsWithoutPulses.Store(r.log, p)
 		}
 		r.mirror.topics.SourceUp(reportedHere, r.name)

@@ -23,6 +23,7 @@ type topicCopy struct {
 	ring     *ringbuf.Ring       // from then on
 	status   replication.Status
 	reserved int64 // of memory.loading
+	hasOlder bool  // see replication.Checkpoint
 }
 
 // readCopy reads a copy of the topic, and replaces the replica's ring by it.
@@ -54,6 +55,11 @@ func (p *pull) readCopy() (err error) {
 		}
 	}
 	r.update(func() {
+		if r.ring != nil {
+			r.noteSkip(c.ring)
+		} else if c.hasOlder {
+			r.beginBackfill(c.ring)
+		}
 		r.install(c.ring, c.status, lost.router(c.ring))
 		r.copied = int(c.reserved)
 		p.confirm(c.status)
@@ -159,7 +165,7 @@ func (c *topicCopy) restore(checkpoint *replication.Checkpoint) error {
 	for ; len(log) > 0 && log[0].At.Seq <= checkpoint.Base.Seq; log = log[1:] {
 		state.Events = append(state.Events, ringbuf.NewEvent(log[0].At, log[0].Entry))
 	}
-	c.events, c.status = nil, checkpoint.Status
+	c.events, c.status, c.hasOlder = nil, checkpoint.Status, checkpoint.HasOlder
 	c.ring = ringbuf.New(c.status.Limits, checkpoint.Base, checkpoint.Branches...)
 	c.ring.Restore(state)
 	err := appendEvents(c.ring, log)

@@ -90,7 +90,11 @@ func (p *pull) readPulse(payload []byte) error {
 	}
 	r := p.replica
 	r.update(func() {
-		r.mirror.topics.LogPulse(r.log, at, time.Duration(pulse.Interval)*time.Millisecond, pulse.Behind)
+		interval := time.Duration(pulse.Interval) * time.Millisecond
+		if !pulse.Behind || r.current.at.IsZero() {
+			r.current = currency{at, interval}
+		}
+		r.mirror.topics.LogPulse(r.log, at, interval, pulse.Behind)
 	})
 	return nil
 }

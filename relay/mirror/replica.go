@@ -20,6 +20,7 @@ type replica struct {
 	mirror    *Mirror
 	name, log string     // of the topic, and of its log
 	client    netip.Addr // who caused it
+	isResumed bool       // that client came with an id, and so needs the older events at once
 	created   time.Time
 	holder    *clients.Holder
 	ctx       context.Context
@@ -30,10 +31,13 @@ type replica struct {
 	lastUsed time.Time
 
 	// mu guards what follows, and is held for each report to the Set.
-	mu      sync.Mutex
-	ring    *ringbuf.Ring // nil = no copy has come yet
-	ended   bool
-	refusal error // for new subscribers; nil = none
+	mu       sync.Mutex
+	ring     *ringbuf.Ring // nil = no copy has come yet
+	ended    bool
+	refusal  error // for new subscribers; nil = none
+	current  currency
+	skipped  time.Time // see noteSkip
+	backfill *backfill // nil = it waits for no older events
 	connection
 	weight
 	resumes
@@ -86,6 +90,7 @@ func (r *replica) update(change func()) {
 	defer r.mu.Unlock()
 	if r.ctx.Err() == nil {
 		change()
+		r.reviewBackfill()
 		r.weigh()
 	}
 }

@@ -39,6 +39,7 @@ type site struct {
 	up      context.Context // ends when the site becomes unreachable
 	cut     context.CancelFunc
 	delay   time.Duration // of each write
+	rate    int           // bytes a second of each stream; 0 = no limit
 	sent    atomic.Int64  // bytes of streams
 }
 
@@ -190,6 +191,7 @@ type pipeWriter struct {
 	header  http.Header
 	respond func(status int)
 	delay   time.Duration
+	rate    int
 	sent    *atomic.Int64
 }
 
@@ -201,13 +203,16 @@ func (w pipeWriter) SetWriteDeadline(time.Time) error { return nil }
 func (w pipeWriter) Write(p []byte) (int, error) {
 	w.Flush()
 	time.Sleep(w.delay)
+	if w.rate > 0 {
+		time.Sleep(time.Duration(len(p)) * time.Second / time.Duration(w.rate))
+	}
 	w.sent.Add(int64(len(p)))
 	return w.PipeWriter.Write(p)
 }
 
 func (s *site) RoundTrip(req *http.Request) (*http.Response, error) {
 	s.mu.Lock()
-	up, delay, handler := s.up, s.delay, s.handler
+	up, delay, rate, handler := s.up, s.delay, s.rate, s.handler
 	s.mu.Unlock()
 	if up.Err() != nil {
 		return nil, &net.OpError{Op: "dial", Err: errors.New("refused")}
@@ -219,7 +224,7 @@ func (s *site) RoundTrip(req *http.Request) (*http.Response, error) {
 	response, once, header := make(chan *http.Response, 1), sync.Once{}, http.Header{}
 	w := pipeWriter{pipe, header, func(status int) {
 		once.Do(func() { response <- &http.Response{StatusCode: status, Header: header.Clone(), Body: body} })
-	}, delay, &s.sent}
+	}, delay, rate, &s.sent}
 	served := httptest.NewRequestWithContext(ctx, req.Method, req.URL.RequestURI(), nil)
 	served.Header = req.Header
 	go func() {

@@ -16,6 +16,7 @@ func (m *Mirror) all() []*replica {
 // sweep evicts old events, reports outages, and drops the replicas that nobody needs.
 func (m *Mirror) sweep(now time.Time) {
 	var partial, disconnected int64
+	var behind behindTopics
 	replicas := m.all()
 	for _, r := range replicas {
 		keep := time.Second // a refusal
@@ -30,6 +31,7 @@ func (m *Mirror) sweep(now time.Time) {
 			if r.ring.Expire(now); r.ring.Partial() {
 				partial++
 			}
+			behind.add(r.name, r.lag(now))
 			if r.checkConnection(now) {
 				disconnected++
 			}
@@ -49,6 +51,7 @@ func (m *Mirror) sweep(now time.Time) {
 	}
 	m.partial.Store(partial)
 	m.metrics.disconnected.Set(float64(disconnected))
+	m.reportBehind(now, behind)
 	m.endShortages(now)
 	m.freeMemory()
 	m.restoreStates(replicas, now)

@@ -81,7 +81,8 @@ func (u *upstream) close() {
 type request struct {
 	topic, token, lastID string
 	route, pulses        bool
-	backlog              int // see replication.BacklogHeader; 0 = no limit
+	stateFirst           bool // see replication.StateFirstHeader
+	backlog              int  // see replication.BacklogHeader; 0 = no limit
 }
 
 // A statusError is a response other than 200.
@@ -160,6 +161,10 @@ func (u *upstream) open(ctx context.Context, r request) (_ *stream, err error) {
 	if r.lastID != "" {
 		req.Header.Set("Last-Event-ID", r.lastID)
 	}
+	req.Header.Set(replication.DeflateHeader, "1")
+	if r.stateFirst {
+		req.Header.Set(replication.StateFirstHeader, "1")
+	}
 	if r.backlog > 0 {
 		req.Header.Set(replication.BacklogHeader, strconv.Itoa(r.backlog))
 	}
@@ -173,7 +178,11 @@ func (u *upstream) open(ctx context.Context, r request) (_ *stream, err error) {
 	if res.Header.Get(replication.PulseHeader) == "true" {
 		s.clock = newPulseClock(began.Add(time.Duration(connecting.Load())), time.Now())
 	}
-	s.body, s.frames = res.Body, bufio.NewReader(s)
+	var text io.Reader = s
+	if res.Header.Get(replication.DeflateHeader) == "1" {
+		text = replication.NewInflater(s)
+	}
+	s.body, s.frames = res.Body, bufio.NewReader(text)
 	return s, checkResponse(res, r.topic)
 }
 

@@ -77,6 +77,20 @@ func (s *fdSocket) resetOnClose() {
 	_ = unix.SetsockoptLinger(s.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 }
 
+// farRoundTrip is the round trip from which a peer counts as in another region.
+const farRoundTrip = 5 * time.Millisecond
+
+// chooseCongestionControl asks for BBR if the peer is far, and returns the algorithm in use; "" = it is no
+// TCP socket. CUBIC takes each lost packet for congestion, and recovers slowly over a long path.
+func (s *fdSocket) chooseCongestionControl() string {
+	info, err := unix.GetsockoptTCPInfo(s.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err == nil && time.Duration(info.Min_rtt)*time.Microsecond >= farRoundTrip {
+		_ = unix.SetsockoptString(s.fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, "bbr") // the kernel may lack it
+	}
+	name, _ := unix.GetsockoptString(s.fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)
+	return name
+}
+
 // setSocketOptions limits how many unsent bytes the kernel keeps, and how long sent ones may stay unacknowledged before it closes the
 // connection (RFC 5482). A socket that is not TCP works without.
 func setSocketOptions(nc net.Conn, unsent int, unacknowledged time.Duration) {

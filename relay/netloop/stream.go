@@ -78,6 +78,7 @@ func (c *conn) join(s *stream, body push.Body, head []byte, fanouts []push.Fanou
 		return
 	}
 	s.body, s.head = body, head
+	c.tuneForRelay(body)
 	s.flags |= subscriber
 	s.since = l.tick
 	filter := fanout.FilterOf(body)

@@ -46,6 +46,9 @@ type Pending struct {
 	reaches  bool        // see ReachBack
 	reading  *reading    // of earlier events; nil = none
 
+	stateFirst time.Time // when a mirror asked with Request.StateFirst; zero = it did not
+	lacksOlder bool      // the events that it needs have not come in time
+
 	catchesUp    bool // it resumes with Request.CatchUp, and keeps its values while it gets a state
 	acceptsState bool // skipToState is still to be tried
 
@@ -59,6 +62,7 @@ type need uint8
 const (
 	needsUpstream need = iota
 	needsLog
+	needsOlder
 	needsLogCheck
 	needsBeginning
 	needsEarlier
@@ -70,6 +74,7 @@ const (
 var timeouts = [...]time.Duration{
 	needsUpstream:  5 * time.Second,
 	needsLog:       5 * time.Second,
+	needsOlder:     5 * time.Second,
 	needsLogCheck:  0, // as for needsBeginning
 	needsBeginning: 0, // Config.Logs has its own timeout, which also works after a pause of this relay
 	needsEarlier:   0, // the reading has its own timeout
@@ -128,6 +133,10 @@ func (p *Pending) Waits() bool {
 			p.unlisten = p.topic.audience.waiting.Add(p.waker) // and check again: it may have come meanwhile
 		}
 		p.stopTimeout()
+		if p.need == needsOlder && p.awaitsOlder() {
+			p.lacksOlder, p.need = true, needsNothing
+			return false
+		}
 	}
 	return false
 }
@@ -141,6 +150,8 @@ func (p *Pending) lacks(n need) bool {
 		ended, complete := t.ended.Load(), t.complete.Load()
 		p.wasOpen = complete && !ended
 		return !complete
+	case needsOlder:
+		return p.awaitsOlder()
 	case needsLogCheck:
 		return p.lacksLogCheck()
 	case needsEarlier:
@@ -233,7 +244,7 @@ func (p *Pending) Finish() error {
 	switch err := p.following.refusal(); {
 	case err != nil:
 		return err
-	case !p.topic.complete.Load() && !reopens:
+	case p.lacksOlder, !p.topic.complete.Load() && !reopens:
 		return ErrNoLog
 	case p.topic.erased.Load():
 		return ErrErased

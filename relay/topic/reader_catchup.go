@@ -95,6 +95,9 @@ func (r *reader) moveTo(log *revision) {
 
 func (r *reader) follow(redirects []*redirect) {
 	for _, d := range redirects {
+		if d.extends {
+			continue
+		}
 		place := ringbuf.Place{At: d.ring.Before(r.sub.cursor)}
 		if r.catchup != nil {
 			place.Lost = r.catchup.lost

@@ -6,6 +6,7 @@ import (
 
 	"freshet/relay/clients"
 	"freshet/relay/internal/replication"
+	"freshet/relay/push"
 	"freshet/ringbuf"
 )
 
@@ -21,12 +22,6 @@ type replicaProgress struct {
 	parked     bool
 	backlog    int       // see Subscription.ReplicateWithin
 	asked      time.Time // when the mirror's request arrived; see replication.Pulse
-}
-
-type copyProgress struct {
-	announced bool
-	oldest    ringbuf.Cursor // where the log began for the mirror, when the copy did
-	base      ringbuf.Cursor // the events sent since then are consecutive
 }
 
 // replicaEncoder writes the frames of package replication. The Data of a control item is a frame.
@@ -65,7 +60,16 @@ func (sub *Subscription) ReplicateWithin(holder *clients.Holder, backlog int) *S
 	if r.replica = (&replicaProgress{backlog: backlog, asked: sub.asked}); !resumes {
 		r.oweCopy()
 	}
+	if !resumes && !p.stateFirst.IsZero() {
+		r.deferOlder(p.stateFirst)
+	}
 	return s
+}
+
+// ReplicateDeflated is ReplicateWithin for a mirror that accepts compression.
+func (sub *Subscription) ReplicateDeflated(holder *clients.Holder, backlog int) push.Body {
+	t := sub.parts[0].Pending.topic
+	return &deflatedReplica{Wrapper: push.Wrapper{Body: sub.ReplicateWithin(holder, backlog)}, topic: t}
 }
 
 // RouteFrame tells a mirror where the id of a finished subscription leads.
@@ -114,7 +118,10 @@ func (r *reader) oweCopy() {
 	if size := r.ring.LogBytes() + events*replication.EventOverhead; sent.backlog > 0 && size > sent.backlog {
 		oldest = r.ring.Last(events * sent.backlog / size)
 	}
-	*sent = replicaProgress{copy: &copyProgress{oldest: oldest}, parked: sent.parked, backlog: sent.backlog, asked: sent.asked}
+	head := r.ring.Latest()
+	c := &copyProgress{began: time.Now(), oldest: oldest, head: head, goal: head}
+	c.hasOlder = r.sub.topic.lacksOlder.Load()
+	*sent = replicaProgress{copy: c, parked: sent.parked, backlog: sent.backlog, asked: sent.asked}
 	r.sub.cursor = ringbuf.Cursor{}
 }
 
@@ -129,10 +136,7 @@ func (r *reader) readReplica(b *batch) readResult {
 		case !t.complete.Load() || r.replica.status.Erased:
 			r.ending = EndingTopic
 		case s.revision != log.number:
-			if s.revision = log.number; r.ring != log.ring {
-				r.ring = log.ring
-				r.oweCopy()
-			}
+			r.moveReplicaTo(log)
 		case s.loginIsDue():
 			r.checkLogin()
 		case r.replica.copy != nil && !t.erased.Load():
@@ -151,6 +155,15 @@ func (r *reader) readReplica(b *batch) readResult {
 		}
 	}
 	return result
+}
+
+// moveReplicaTo is moveTo for a mirror. One that lacks older events fetches them itself.
+func (r *reader) moveReplicaTo(log *revision) {
+	goesOn := r.ring == log.ring || log.isExtendedSince(r.sub.revision)
+	r.sub.revision, r.ring = log.number, log.ring
+	if !goesOn {
+		r.oweCopy()
+	}
 }
 
 func (r *reader) replicaStatus() replication.Status {
@@ -235,7 +248,7 @@ func (r *reader) offerAll(b *batch, events []ringbuf.Event, next ringbuf.Cursor)
 }
 
 // readCopy offers the next part of a copy. Whenever the ring has evicted the events at the cursor,
-// the state stands in for them. So a copy pins no memory, and completes although the log moves.
+// the state stands in for them. So a copy pins no memory, unless the log outruns it.
 func (r *reader) readCopy(b *batch, upTo uint64) readResult {
 	c, next := r.replica.copy, r.sub.cursor
 	switch oldest := ringbuf.CursorAfter(max(r.ring.Oldest().Seq(), c.oldest.Seq())); {
@@ -243,15 +256,18 @@ func (r *reader) readCopy(b *batch, upTo uint64) readResult {
 		if c.announced = b.offerFrame(r, replication.Append(nil, replication.KindCopy, nil)); !c.announced {
 			return readFull
 		}
+	case next.Seq() < r.ring.Oldest().Seq() && r.isOutrun() && r.canSkip():
+		return r.skipToHead(b)
 	case next.Seq() < oldest.Seq():
 		events, _, _ := r.ring.Changes(&next, ringbuf.StateQuery{UpTo: oldest, Bytes: b.room()})
 		if oldest != c.oldest && r.copyMissedRemoval(oldest) {
 			r.oweCopy()
 			break
 		}
-		c.base = oldest
+		c.base, c.goal = oldest, r.ring.Latest()
 		return r.offerAll(b, events, next)
-	case r.ring.Lag(next) > 0 && next.Seq() < upTo:
+	case r.ring.Lag(next) > 0 && next.Seq() < min(upTo, c.goal.Seq()):
+		c.isInLog = true
 		return r.readConsecutive(b, upTo)
 	default:
 		frame := replication.JSON(replication.KindCheckpoint, r.checkpoint(c.base))
@@ -285,6 +301,6 @@ func (r *reader) checkpoint(base ringbuf.Cursor) replication.Checkpoint {
 	return replication.Checkpoint{
 		Base: r.ring.Before(base), Branches: r.ring.Branches(base),
 		Changed: c.Changed, Horizon: c.Horizon, Status: r.replicaStatus(),
-		LastEvent: c.LastEvent,
+		LastEvent: c.LastEvent, HasOlder: r.replica.copy.hasOlder,
 	}
 }

@@ -25,6 +25,7 @@ type redirect struct {
 	ring     *ringbuf.Ring // of the earlier revision
 	from, to uint16        // numbers of the revisions
 	merged   bool          // both revisions have the same ring, so only subscribers that are catching up need the redirect
+	extends  bool          // the later ring only adds older events, so every subscriber stays where it is
 	route    func(ringbuf.Place) ringbuf.Route
 	routes   sync.Map // from Place to Route, so that subscribers at the same place share the answer
 }

@@ -48,6 +48,8 @@ type Request struct {
 
 	// Mirror asks for Subscription.Replicate or RouteFrame: one topic, without filter, limit, pace or archive.
 	Mirror bool
+	// StateFirst lets the first copy for a mirror without an id leave out the older events.
+	StateFirst bool
 
 	Client  netip.Addr
 	Filters *clients.Quota // limits the memory of filters, in units of FilterUnit; nil = no limit
@@ -156,6 +158,10 @@ func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
 		if req.Deltas != nil && req.Deltas(p.Topic) {
 			sub.deltas |= 1 << i
 		}
+		var arrived time.Time
+		if req.StateFirst {
+			arrived = time.Now() // before a pull can begin
+		}
 		err := s.Over(p.Topic, p.From)
 		if err == nil {
 			p.Pending, err = s.Join(p.Topic, p.From, req.Client, waker)
@@ -171,6 +177,8 @@ func (s *Set) Subscribe(req *Request, waker push.Fanout) *Subscription {
 		p.Pending.acceptsState = p.Pending.catchesUp && req.Every == 0 // a paced replay is no larger than the state
 		if !req.Mirror {
 			p.Pending.ReachBack()
+		} else if req.StateFirst && p.From.After == "" {
+			p.Pending.stateFirst = arrived
 		}
 		if req.Gzip && len(sub.parts) == 1 && sub.filters == nil && !p.From.Quiet {
 			p.Pending.compressed = snapshotRequest{attempts: snapshotAttempts, payer: sub.payer}

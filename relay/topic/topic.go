@@ -32,6 +32,7 @@ type topic struct {
 	ended    atomic.Bool
 	erased   atomic.Bool // the topic has ended, and its events were deleted
 
+	lacksOlder      atomic.Bool  // see Set.LogLacksOlder
 	uncompressed    atomic.Bool  // see Set.LogUncompressed
 	upstreamTimeout atomic.Int64 // see Set.LogEventTimeout
 

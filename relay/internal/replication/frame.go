@@ -40,6 +40,9 @@ const (
 	HeartbeatHeader = "Freshet-Heartbeat" // the longest silence of the stream, such as 15s
 	BacklogHeader   = "Freshet-Backlog"   // of a request: about how many bytes of the log a copy may have
 	PulseHeader     = "Freshet-Pulse"     // "true" if the stream has pulses
+
+	DeflateHeader    = "Freshet-Deflate"     // "1": the mirror accepts compressed groups, or the response has them
+	StateFirstHeader = "Freshet-State-First" // of a request, "1": the first copy may leave out older events
 )
 
 // MaxReport is the largest body of a mirror's POST, in bytes.
@@ -75,6 +78,8 @@ type Checkpoint struct {
 	Status   Status
 
 	LastEvent int64 `json:",omitempty"` // see ringbuf.Checkpoint
+
+	HasOlder bool `json:",omitempty"` // a request without StateFirstHeader may get events before Base
 }
 
 // A Status is what a topic has besides events.
