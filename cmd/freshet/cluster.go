@@ -28,9 +28,10 @@ var clusterCommand = &cli.Command{
 
 Without arguments: the members that the relay knows by gossip, and its links to them.
 DELAY is the round-trip time. QUIET is the time since the last message, normally under a
-second. LAG is the send backlog in bytes. UP is how long the link has lasted. Lost members are
-shown for an hour. Below the table are the version of each relay, and an error for each relay
-whose release is incompatible.
+second. LAG is the send backlog in bytes. UP is how long the link has lasted. TCP is the
+congestion control with which this relay sends, which should be bbr between regions. Lost
+members are shown for an hour. Below the table are the version of each relay, and an error for
+each relay whose release is incompatible.
 
 With "topic NAME": the topic's owner and standby, the relay of each region that the others
 there follow, the subscribers at all relays, whether the topic has ended, what is kept, and
@@ -79,17 +80,18 @@ type clusterStatus struct {
 func writeCluster(w io.Writer, s clusterStatus, now time.Time) error {
 	var table, text bytes.Buffer
 	rows := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(rows, "NAME\tREGION\tROLE\tSTATE\tGOSSIP\tLINK\tDELAY\tQUIET\tLAG\tUP")
+	fmt.Fprintln(rows, "NAME\tREGION\tROLE\tSTATE\tGOSSIP\tLINK\tDELAY\tQUIET\tLAG\tUP\tTCP")
 	for _, m := range s.Members {
-		link := "none\t\t\t\t"
+		link := "none\t\t\t\t\t"
 		switch {
 		case m.Name == s.Name:
-			link = "(this)\t\t\t\t"
+			link = "(this)\t\t\t\t\t"
 		case m.Since != nil:
-			link = fmt.Sprintf("none, lost %v ago\t\t\t\t", now.Sub(*m.Since).Round(time.Second))
+			link = fmt.Sprintf("none, lost %v ago\t\t\t\t\t", now.Sub(*m.Since).Round(time.Second))
 		case m.Link != nil:
-			link = fmt.Sprintf("%s\t%v\t%v\t%v\t%v", m.Links, seconds(m.Link.Delay, 10*time.Microsecond),
-				seconds(m.Link.Quiet, 10*time.Millisecond), config.Bytes(m.Link.Pending), now.Sub(m.Link.Since).Round(time.Second))
+			link = fmt.Sprintf("%s\t%v\t%v\t%v\t%v\t%s", m.Links, seconds(m.Link.Delay, 10*time.Microsecond),
+				seconds(m.Link.Quiet, 10*time.Millisecond), config.Bytes(m.Link.Pending), now.Sub(m.Link.Since).Round(time.Second),
+				cmp.Or(m.Link.CongestionControl, "-"))
 		}
 		fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, cmp.Or(m.Region, "-"), m.Role, m.State, m.Gossip, link)
 	}

@@ -18,7 +18,7 @@ func TestWriteCluster(t *testing.T) {
 		Members: []cluster.MemberStatus{
 			{Name: "a", Region: "north", Role: "any", State: "ready", Gossip: "127.0.0.1:7946", Links: "127.0.0.1:7947"},
 			{Name: "beta", Role: "hub", State: "draining", Gossip: "127.0.0.1:7948", Links: "127.0.0.1:7949", Link: &cluster.LinkStatus{
-				Since: now.Add(-90 * time.Second), Delay: 0.00042, Quiet: 0.123, Pending: 2048,
+				Since: now.Add(-90 * time.Second), Delay: 0.00042, Quiet: 0.123, Pending: 2048, CongestionControl: "bbr",
 			}},
 			{Name: "c", Role: "edge", State: "starting", Gossip: "127.0.0.1:7950"},
 			{Name: "d", Role: "any", State: "lost", Since: &lost, Gossip: "127.0.0.1:7952", Links: "127.0.0.1:7953"},
@@ -27,9 +27,9 @@ func TestWriteCluster(t *testing.T) {
 		Change: &cluster.ChangeStatus{Time: now.Add(-6 * time.Second), Reason: "takeover", Peer: "d", Topics: 2},
 	}
 	err := writeCluster(&out, clusterStatus{status, map[string][]string{"c": {"cors.origins", "topics.keys"}}}, now)
-	want := `NAME  REGION  ROLE  STATE     GOSSIP          LINK               DELAY  QUIET  LAG   UP
+	want := `NAME  REGION  ROLE  STATE     GOSSIP          LINK               DELAY  QUIET  LAG   UP     TCP
 a     north   any   ready     127.0.0.1:7946  (this)
-beta  -       hub   draining  127.0.0.1:7948  127.0.0.1:7949     420µs  120ms  2KiB  1m30s
+beta  -       hub   draining  127.0.0.1:7948  127.0.0.1:7949     420µs  120ms  2KiB  1m30s  bbr
 c     -       edge  starting  127.0.0.1:7950  none
 d     -       any   lost      127.0.0.1:7952  none, lost 9s ago
 

@@ -650,3 +650,27 @@ tests:
       - {eval_time: 6m, expr: *fired}
       - {eval_time: 7m, expr: *fired}
       - {eval_time: 8m, expr: *fired}
+
+  - name: an edge keeps skipping, a mirror is behind, and another mirror skips once
+    interval: 1m
+    input_series:
+      - {series: 'freshet_cluster_skips_total{job="freshet", instance="edge"}', values: "0x4 6+6x30"}
+      - {series: 'freshet_cluster_behind_topics{job="freshet", instance="edge"}', values: "0x4 1 0 1 0 1 0x30"}
+      - {series: 'freshet_relay_gaps_total{job="freshet", instance="edge", reason="evicted"}', values: "0x4 600+600x30"}
+      - {series: 'freshet_relay_subscribers{job="freshet", instance="edge"}', values: "100x35"}
+      - {series: 'freshet_mirror_behind_topics{job="freshet", instance="mirror"}', values: "0x4 2x30"}
+      - {series: 'freshet_mirror_skips_total{job="freshet", instance="once"}', values: "0x4 1x30"}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: FreshetRelayBehind}
+      - eval_time: 8m
+        alertname: FreshetRelayBehind
+        exp_alerts:
+          - exp_labels: {severity: critical, job: freshet, instance: edge}
+            exp_annotations:
+              summary: "edge cannot keep up with its topics: the path to it is too slow"
+              runbook: runbook.md#freshetrelaybehind
+          - exp_labels: {severity: critical, job: freshet, instance: mirror}
+            exp_annotations:
+              summary: "mirror cannot keep up with its topics: the path to it is too slow"
+              runbook: runbook.md#freshetrelaybehind
+      - {eval_time: 15m, alertname: FreshetViewersMissEvents}

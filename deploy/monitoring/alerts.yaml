@@ -57,6 +57,7 @@ groups:
           runbook: runbook.md#freshetviewersturnedaway
 
       # Unknown ids are expected after a restore, or a full restart without history.dir.
+      # The gaps of a relay that skips are left to FreshetRelayBehind.
       - alert: FreshetViewersMissEvents
         expr: |
           sum by (job, instance) (
@@ -64,6 +65,7 @@ groups:
               or increase(freshet_relay_gaps_total{reason="unknown"}[10m])
                 unless on (job, instance) process_start_time_seconds{job=~"freshet.*"} > time() - 20 * 60
           ) > 10 + 0.01 * sum by (job, instance) (freshet_relay_subscribers)
+            unless on (job, instance) (increase(freshet_cluster_skips_total[10m]) > 0 or increase(freshet_mirror_skips_total[10m]) > 0)
         labels: {severity: critical}
         annotations:
           summary: "Viewers of {{ $labels.instance }} get gaps: the events that they need are no longer retained"
@@ -247,6 +249,20 @@ groups:
         annotations:
           summary: "The mirror {{ $labels.instance }} cannot reach any upstream"
           runbook: runbook.md#freshetmirrorcutoff
+
+      # A relay that keeps skipping is current for a moment after each skip.
+      - alert: FreshetRelayBehind
+        expr: |
+          max by (job, instance) (
+            freshet_cluster_behind_topics > 0 or freshet_mirror_behind_topics > 0
+              or freshet_cluster_skips_total > freshet_cluster_skips_total offset 1m
+              or freshet_mirror_skips_total > freshet_mirror_skips_total offset 1m
+          )
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot keep up with its topics: the path to it is too slow"
+          runbook: runbook.md#freshetrelaybehind
 
       - alert: FreshetMirrorTopicsDisconnected
         expr: freshet_mirror_disconnected_topics > 0 and freshet_mirror_up == 1

@@ -166,6 +166,22 @@ var allFaults = []fault{
 		block()
 		return []string{mirror.URL("admin")}
 	}},
+	{"freshet-late", []string{"FreshetRelayBehind"}, func(s *scene) []string {
+		target, _ := url.Parse(s.relay().URL("plain"))
+		forward := httputil.NewSingleHostReverseProxy(target)
+		forward.ErrorLog = log.New(io.Discard, "", 0)
+		forward.ModifyResponse = func(res *http.Response) error {
+			if res.Request.URL.Path == "/events/late" {
+				res.Body = &stallingBody{res.Body, res.Request.Context(), time.Now().Add(4 * time.Second)}
+			}
+			return nil
+		}
+		proxy := httptest.NewServer(forward)
+		s.t.Cleanup(func() { proxy.CloseClientConnections(); proxy.Close() })
+		mirror := stage.Relay(s.t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "mirror.of="+proxy.URL)
+		s.view(mirror, "late", "")
+		return []string{mirror.URL("admin")}
+	}},
 	{"freshet-old", []string{"FreshetCertificateExpires", "FreshetCertificateReloadFailed"}, func(s *scene) []string {
 		pem := stage.Certificate(s.t, 72*time.Hour)
 		relay := s.relay("-public", "127.0.0.1:0", "-set", "tls.cert="+pem, "-set", "tls.key="+pem)
@@ -174,6 +190,20 @@ var allFaults = []fault{
 		}
 		return []string{relay.URL("admin")}
 	}},
+}
+
+// A stallingBody is a response that delivers nothing from a time on.
+type stallingBody struct {
+	io.ReadCloser
+	request context.Context
+	from    time.Time
+}
+
+func (b *stallingBody) Read(p []byte) (int, error) {
+	if time.Now().After(b.from) {
+		<-b.request.Done()
+	}
+	return b.ReadCloser.Read(p)
 }
 
 // faults starts the relays of all jobs, and returns their admin listeners.

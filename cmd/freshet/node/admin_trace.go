@@ -88,6 +88,7 @@ func (n *Node) findings(ctx context.Context, q trace.Query) (found trace.Finding
 		found = n.readLog(q, log.Ring, !log.Ended.IsZero())
 		found.Copy.IsOwner = status.Owner == n.member.Name
 		found.IsFed = len(log.Feeds) > 0
+		found.Pace = trace.PaceOf(trace.Seconds(status.Behind), status.Skipped)
 	}
 	found.IsEdge = n.member.Role == agree.Edge
 	found.Feeds = n.feeds.Trace(q, n.traceName())
@@ -101,6 +102,7 @@ func (n *Node) mirrorFindings(q trace.Query) trace.Findings {
 	// A name sorts before all others that begin with it.
 	if topics := n.mirror.Topics(q.Topic, "", 1); len(topics) == 1 && topics[0].Name == q.Topic {
 		found = n.readLog(q, topics[0].Ring, topics[0].Ended)
+		found.Pace = trace.PaceOf(trace.SecondsOf(topics[0].Behind), topics[0].Skipped)
 	}
 	found.Copy.IsMirror = true
 	return found

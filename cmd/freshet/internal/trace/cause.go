@@ -2,6 +2,8 @@ package trace
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -67,10 +69,13 @@ func (c Cause) after(behind Cause) Cause {
 // causeOf returns the first cause on the way from the viewer to the origin.
 func causeOf(steps []Step, missing []string) Cause {
 	var c Cause
-	if s := &steps[0]; len(s.Behind) > 0 {
+	switch s := &steps[0]; {
+	case len(s.Slow) > 0:
+		c = slowCause(s)
+	case len(s.Behind) > 0:
 		c = causef(Replication, "Replication is behind: %s has had the value for %v, and viewers at %s do not have it yet.",
 			s.Relay, s.Value.Age, strings.Join(s.Behind, ", "))
-	} else {
+	default:
 		c = causeFrom(steps, len(missing) == 0)
 	}
 	if s := &steps[0]; s.has(MarkEvicted) && !s.IsMirror {
@@ -81,6 +86,19 @@ func causeOf(steps []Step, missing []string) Cause {
 		return c.and("The trace may be incomplete: no response from %s (unreachable, or an older release).", strings.Join(missing, ", "))
 	}
 	return c
+}
+
+// slowCause names the relays that do not keep up.
+func slowCause(s *Step) Cause {
+	if s.IsMirror {
+		return causef(Replication, "This mirror %v. The path from its upstream carries less than %s needs, or the upstream is behind too.",
+			s.Slow[s.Relay], s.Topic)
+	}
+	var facts []string
+	for _, relay := range slices.Sorted(maps.Keys(s.Slow)) {
+		facts = append(facts, fmt.Sprintf("%s %v", relay, s.Slow[relay]))
+	}
+	return causef(Replication, "The path from the owner carries less than %s needs: %s.", s.Topic, strings.Join(facts, "; "))
 }
 
 // causeFrom explains the first step. complete says that all relays have responded.

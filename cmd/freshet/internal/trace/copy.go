@@ -33,8 +33,40 @@ type Findings struct {
 	// IsEdge says that the relay owns no topics, and so needs no views.
 	IsEdge bool `json:"edge,omitempty"`
 
+	Pace Pace `json:"pace,omitzero"`
+
 	Views []View `json:"views,omitempty"`
 	Feeds []Feed `json:"feeds,omitempty"`
+}
+
+// A Pace says how a relay fails to keep up with a topic. It is zero if the relay does.
+type Pace struct {
+	Behind  Seconds  `json:"behind_seconds,omitempty"`  // how late the events are, if viewers are marked for that
+	Skipped *Seconds `json:"skipped_seconds,omitempty"` // since it last skipped events
+}
+
+// recentSkip is for how long a skip explains what viewers see.
+const recentSkip = time.Minute
+
+// PaceOf returns the Pace of a relay that last skipped events at a time; zero = never.
+func PaceOf(behind Seconds, skipped time.Time) Pace {
+	p := Pace{Behind: behind}
+	if !skipped.IsZero() && time.Since(skipped) < recentSkip {
+		p.Skipped = new(Since(skipped))
+	}
+	return p
+}
+
+// String continues a sentence about the relay.
+func (p Pace) String() string {
+	var facts []string
+	if p.Behind > 0 {
+		facts = append(facts, "is "+p.Behind.String()+" behind")
+	}
+	if p.Skipped != nil {
+		facts = append(facts, "skipped events "+p.Skipped.String()+" ago")
+	}
+	return strings.Join(facts, ", and ")
 }
 
 // Read returns the findings in a log. The caller names the relay.

@@ -79,6 +79,12 @@ func stepOf(q Query, byRelay map[string]Findings) Step {
 		if lacksValue && step.Value.Age >= noticeableLag {
 			step.Behind = append(step.Behind, relay)
 		}
+		if found.Pace != (Pace{}) {
+			if step.Slow == nil {
+				step.Slow = map[string]Pace{}
+			}
+			step.Slow[relay] = found.Pace
+		}
 		if step.View != nil && found.lacksView(step.View.Name) {
 			step.withoutView = append(step.withoutView, relay)
 		}

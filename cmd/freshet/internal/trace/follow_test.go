@@ -172,3 +172,21 @@ func TestViewThatOnlySomeRelaysHave(t *testing.T) {
 		}
 	}
 }
+
+// In a ticker the owner's value is always fresh, so its age shows nothing.
+func TestARelayThatDoesNotKeepUpIsNamed(t *testing.T) {
+	pace := PaceOf(6, time.Now().Add(-20*time.Second))
+	edge := Findings{Copy: &Copy{Relay: "e", Value: valueAged(6)}, Head: 2, Pace: pace}
+	mirror := Findings{Copy: &Copy{Relay: "relay", IsMirror: true}, Pace: PaceOf(7, time.Now().Add(-time.Hour))}
+	for want, found := range map[string]map[string]Findings{
+		"e is 6s behind, and skipped events 2": {"a": owned(0), "e": edge},
+		"This mirror is 7s behind.":            {"relay": mirror},
+	} {
+		got := Follow(t.Context(), Query{Topic: "t", Key: "k"}, func(context.Context, Query) (map[string]Findings, []string) {
+			return found, nil
+		})
+		if got.Cause.Code != Replication || !strings.Contains(got.Cause.Text, want) {
+			t.Errorf("got %+v, want %q", got.Cause, want)
+		}
+	}
+}

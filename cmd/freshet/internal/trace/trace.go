@@ -102,6 +102,8 @@ type Step struct {
 	View   *View    `json:"view,omitempty"`
 	Feeds  []Feed   `json:"feeds,omitempty"`
 
+	Slow map[string]Pace `json:"slow,omitempty"` // by name, the relays that do not keep up with the topic
+
 	isFed       bool     // see Findings.IsFed
 	withoutView []string // relays that may own topics, and lack View
 }
