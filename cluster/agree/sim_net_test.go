@@ -120,7 +120,7 @@ type end struct {
 	apart    time.Duration // when the two could last not reach each other
 	held     []func()      // sent during a cut; it arrives if the connection is still there afterwards
 
-	dropping map[string]bool // by topic; see congest
+	dropping map[string]bool // by topic, on this connection; see congest
 }
 
 // gossip is what one relay (the observer) believes of another (the subject).
@@ -308,6 +308,7 @@ func (w *world) dial(a, b *node) {
 	conn := int(w.count)
 	for _, e := range []*end{ea, eb} {
 		e.conn, e.up, e.heard, e.held, e.last = conn, true, w.now, nil, w.now
+		e.dropping = nil
 	}
 	a.input(func() { a.r.LinkUp(w.time(), b.name) })
 	b.input(func() { b.r.LinkUp(w.time(), a.name) })
