@@ -166,7 +166,7 @@ var allFaults = []fault{
 		block()
 		return []string{mirror.URL("admin")}
 	}},
-	{"freshet-late", []string{"FreshetRelayBehind"}, func(s *scene) []string {
+	{"freshet-behind", []string{"FreshetRelayBehind"}, func(s *scene) []string {
 		target, _ := url.Parse(s.relay().URL("plain"))
 		forward := httputil.NewSingleHostReverseProxy(target)
 		forward.ErrorLog = log.New(io.Discard, "", 0)
