@@ -20,6 +20,9 @@
 // shrinks to a [Subscriber] of 48 bytes while it does. Gzip streams that begin at about the same time
 // share one compressed snapshot of the state.
 //
+// An edge or a mirror may open a log before it has the older events. Only a [Pending] that needs them waits
+// (logs_older.go). They come as a new revision, in which every reader keeps its place.
+//
 // # Pulses
 //
 // A client's map is current only while it holds a pulse that (1) followed in its stream all that the relay had of the
@@ -32,7 +35,7 @@
 // whether it vouches for the log, and then the head is read. A mirror takes the time from its upstream's pulse instead.
 // A stream sends a pulse once all its readers have passed the heads of their proofs, and names those that take too long
 // as behind. A pulse states all marks that hold. It clears partial only behind the events that repair the state, and if
-// these may not be enough, behind a new snapshot. Pulses are not in the log, and cost a cluster no message.
+// these may not be enough, behind a new snapshot. Pulses are not in the log, and cost a healthy cluster no message.
 // A process that has handed over renews no proof (Set.HandOver), so its clients move within the bound or are marked.
 // A pulse leaves the relay up to 0.7 s after its time; the first, and one that reports a change, up to an interval after.
 //

@@ -15,6 +15,9 @@
 //
 // With pulse=true, and if the response has PulseHeader, a Pulse can follow any frame of a topic.
 //
+// With StateFirstHeader, the first copy may begin at the log's head. Its Checkpoint then says that there
+// are older events, which a second request gets. With DeflateHeader, the frames are compressed (deflate.go).
+//
 // The events of a copy ascend: first those that only the state retains, then the log.
 package replication
 
