@@ -35,6 +35,7 @@ type lagWatch struct {
 
 	// Guarded by Node.relayMu.
 	counted    time.Time
+	wasBehind  bool      // at the last count
 	lastBehind time.Time // zero: it was logged that the relay has caught up
 	skipsLog   logLimit
 	skipped    map[string]time.Time // by topic, for about rememberSkips
@@ -96,8 +97,10 @@ func (w *lagWatch) count(now time.Time, r *agree.Relay) bool {
 	topics, worst, lag := r.Behind()
 	w.behind.Set(float64(topics))
 	w.lag.Set(lag.Seconds())
+	staysBehind := topics > 0 && w.wasBehind // a process that was stopped is behind for a moment
+	w.wasBehind = topics > 0
 	switch {
-	case topics > 0:
+	case staysBehind:
 		if w.lastBehind.IsZero() {
 			w.log.Warn("topics are behind: the path from their owners is too slow",
 				"topics", topics, "topic", sse.TopicOfLog(worst), "lag", lag.Round(100*time.Millisecond))
@@ -107,7 +110,7 @@ func (w *lagWatch) count(now time.Time, r *agree.Relay) bool {
 		w.lastBehind = time.Time{}
 		w.log.Info("topics have caught up")
 	}
-	return !w.lastBehind.IsZero() || len(w.skipped) > 0
+	return w.wasBehind || !w.lastBehind.IsZero() || len(w.skipped) > 0
 }
 
 // lastSkip returns when a topic has lately skipped events; zero: it has not. w can be nil.
