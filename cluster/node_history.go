@@ -26,13 +26,15 @@ type historyWriter struct {
 	acks     heldAcks
 
 	// Owned by run.
-	journal  *history.Journal // nil: the folder, or a file in it, could not be read
-	batch    historyBatch
-	erase    []string       // topics whose events must be erased from the disk
-	syncDue  bool           // a sync begins as soon as none is under way
-	callers  []chan<- error // of that sync
-	syncing  *runningSync   // nil: none
-	presence []byte         // as it was last written
+	journal *history.Journal // nil: the folder, or a file in it, could not be read
+	batch   historyBatch
+	erase   []string       // topics whose events must be erased from the disk
+	syncDue bool           // a sync begins as soon as none is under way
+	callers []chan<- error // of that sync
+	syncing *runningSync   // nil: none
+
+	presence  []byte // as it was last written
+	wasMember bool   // a member of a cluster wrote the presence that was restored
 
 	waits writeWaits
 	size  atomic.Int64 // bytes of all files

@@ -16,6 +16,7 @@ import (
 const (
 	presenceFile = "presence"
 	presenceSize = 60
+	aloneByte    = presenceSize - 1 // the index of the last byte of the padding, which is 1 if a single relay wrote it
 )
 
 // readPresence returns the stored presence, or nil, and when a file of the folder was last modified.
@@ -34,6 +35,9 @@ func readPresence(folder string) (stored []byte, lastWrite time.Time) {
 	return b[:presenceSize], lastWrite
 }
 
+// isMembersPresence reports whether a member of a cluster wrote a stored presence.
+func isMembersPresence(stored []byte) bool { return stored != nil && stored[aloneByte] == 0 }
+
 func sealPresence(presence []byte) []byte {
 	b := make([]byte, presenceSize)
 	copy(b, presence)
@@ -41,15 +45,20 @@ func sealPresence(presence []byte) []byte {
 }
 
 // writePresence stores the presence if it has changed. A failure loses no event, and the next call
-// tries again. A single relay stores it too, since it may be restarted as a member of a cluster.
+// tries again. A single relay stores it too, since it may be restarted as a member of a cluster. But
+// it leaves a member's presence as it is: that cluster goes on, and the time alone is part of the absence.
 func (w *historyWriter) writePresence() {
 	n := w.node
-	if w.journal == nil {
+	if w.journal == nil || n.Alone && w.wasMember {
 		return
 	}
 	n.relayMu.Lock()
-	presence := n.relay.Presence(n.clock())
+	presence := make([]byte, presenceSize)
+	copy(presence, n.relay.Presence(n.clock()))
 	n.relayMu.Unlock()
+	if n.Alone {
+		presence[aloneByte] = 1
+	}
 	if bytes.Equal(presence, w.presence) {
 		return
 	}

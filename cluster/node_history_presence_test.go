@@ -92,3 +92,34 @@ func TestQuietSingleRelayBecomesAClusterWithoutAMark(t *testing.T) {
 		}
 	})
 }
+
+// The time as a single relay is part of a member's absence.
+func TestOldDiskIsMarkedAfterARunAsASingleRelay(t *testing.T) {
+	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+		folder := t.TempDir()
+		endsSoon := func(n *Node) { n.Ended = 20 * time.Second }
+		inCluster := func(n *Node) { n.Alone = false }
+		stays := c.add("r1", keyedHistory(t.TempDir()), endsSoon, inCluster)
+		leaves := c.add("r2", keyedHistory(folder), endsSoon, inCluster)
+		stays.waitMembers(t, 2)
+		leaves.waitMembers(t, 2)
+		commitPage(t, stays, "ended", "a")
+		time.Sleep(time.Second)
+		leaves.stop()
+		c.relays = c.relays[:1]
+		time.Sleep(15 * time.Second)
+		must(t, stays.End(t.Context(), "ended"))
+		time.Sleep(30 * time.Second)
+
+		for range 2 {
+			single := (&testCluster{t: t}).add("", keyedHistory(folder), endsSoon, func(n *Node) { n.Alone = true })
+			time.Sleep(5 * time.Second)
+			single.stop()
+		}
+
+		c.add("r2", keyedHistory(folder), endsSoon, inCluster).waitMembers(t, 2)
+		for _, r := range c.relays {
+			wantLog(t, r, "ended", "a GAP keys=1 partial")
+		}
+	})
+}

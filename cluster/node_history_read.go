@@ -25,6 +25,7 @@ func (w *historyWriter) restore() error {
 	n.notReady.Store(&reading)
 	n.relay.SetGapEvent(lossEvent)
 	presence, lastWrite := readPresence(n.History.Folder)
+	w.wasMember = isMembersPresence(presence)
 	report, err := w.open(func(p agree.Page) {
 		if p.Copy.Ended.Erased() { // the process may have died before it erased the events
 			w.erase = append(w.erase, p.About())

@@ -48,6 +48,8 @@ export class Connection {
   #link;
   /** @type {Link | undefined} the SSE stream that is to replace a detour's link */
   #successor;
+  /** @type {AbortController | undefined} of the HEAD request that began a detour; it ends with the link */
+  #detourProbe;
   /** Whether the link's request has let the relay send the state in place of missed events. */
   #mayCatchUp = false;
   /** Whether a WebSocket is known to count the same cookies as fetch. */
@@ -147,7 +149,10 @@ export class Connection {
       const open = isDetour ? openWebSocket : this.#transport;
       const request = this.#request(parameters, segment, isNext);
       // Chromium gives up a dead connection 10 s after a new request on it, and so in time for the return.
-      if (isDetour) probe(request).catch(() => {});
+      if (isDetour) {
+        this.#detourProbe = new AbortController();
+        probe(request, this.#detourProbe.signal).catch(() => {});
+      }
       this.#link = open(
         { ...request, isDetour },
         {
@@ -227,6 +232,7 @@ export class Connection {
 
   #disconnect() {
     this.#cancelReturn();
+    this.#detourProbe?.abort();
     this.#link?.close();
     this.#link = undefined;
   }

@@ -16,9 +16,12 @@ const textOf = (block) => `${Object.entries(block).map(([name, value]) => `${nam
 async function setUp(t) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"], now: START });
   t.mock.method(Math, "random", () => 0);
-  const [streams, sockets, events, reports] = [[], [], [], []];
+  const [streams, sockets, events, reports, probes] = [[], [], [], [], []];
   t.mock.method(globalThis, "fetch", async (url, { signal, method }) => {
-    if (method === "HEAD") return new Response();
+    if (method === "HEAD") {
+      probes.push(signal);
+      return new Response();
+    }
     const body = new ReadableStream({ start: (controller) => streams.push({ url, signal, controller }) });
     return new Response(body, { headers: { "Content-Type": "text/event-stream" } });
   });
@@ -63,7 +66,7 @@ async function setUp(t) {
   overSocket(...opening(0), event(1));
   awaitStream(2);
   reports.length = 0;
-  return { connection, replica, streams, socket: sockets[0], events, reports, overSocket, overSSE, awaitStream, settle };
+  return { connection, replica, streams, socket: sockets[0], events, reports, probes, overSocket, overSSE, awaitStream, settle };
 }
 
 test("SSE takes over at the WebSocket's place, whichever of them is ahead", async (t) => {
@@ -99,6 +102,23 @@ test("new keys and a stop both end a return", async (t) => {
       const { connection, streams } = await setUp(t);
       interrupt(connection);
       assert.ok(streams[1].signal.aborted);
+    });
+  }
+});
+
+test("a detour's HEAD request ends with its WebSocket", async (t) => {
+  const endings = {
+    stop: ({ connection }) => connection.policy.stop(),
+    reconnect: ({ connection }) => connection.policy.reconnect(),
+    return: ({ overSSE }) => overSSE(...opening(1)),
+  };
+  for (const [name, end] of Object.entries(endings)) {
+    await t.test(name, async (t) => {
+      const client = await setUp(t);
+      const signal = client.probes.at(-1);
+      assert.equal(signal?.aborted, false);
+      await end(client);
+      assert.ok(signal.aborted);
     });
   }
 });

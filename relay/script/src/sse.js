@@ -38,7 +38,7 @@ export function openSSE(request, receiver) {
 /**
  * Requests only the headers of a stream. With other credentials, a browser would use another connection.
  * @param {Request} request
- * @param {AbortSignal} [signal]
+ * @param {AbortSignal} signal
  */
 export function probe(request, signal) {
   return fetch(request.url, { ...fetchOptionsOf(request, "text/event-stream"), method: "HEAD", signal });
