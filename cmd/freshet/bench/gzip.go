@@ -4,6 +4,7 @@ package bench
 
 import (
 	"bytes"
+	"compress/flate"
 	"compress/gzip"
 	"encoding/binary"
 	"errors"
@@ -68,8 +69,9 @@ func (g *gzipStream) block(s *subscriber, p []byte, now time.Time, c *counts) (l
 		return 0, errEnded // this is the last block
 	case p[0] != 0:
 		if i := bytes.Index(p, emptyBlock); i >= 0 {
-			s.compressed(g.due, now, c)
-			return i + len(emptyBlock), nil
+			length = i + len(emptyBlock)
+			g.event(s, p[:length], now, c)
+			return length, nil
 		}
 		return 0, nil
 	case len(p) < storedHeader:
@@ -87,6 +89,19 @@ func (g *gzipStream) block(s *subscriber, p []byte, now time.Time, c *counts) (l
 		return 0, nil
 	}
 	return length, nil
+}
+
+// event handles a compressed event. After a gap only its text tells how many events were lost. It can then be
+// decompressed alone, because the relay may not refer to text that the subscriber lacks.
+func (g *gzipStream) event(s *subscriber, block []byte, now time.Time, c *counts) {
+	if s.skipped {
+		text, _ := io.ReadAll(flate.NewReader(bytes.NewReader(block))) // it always lacks a final block
+		if bytes.HasSuffix(text, blockEnd) {
+			s.text(text, now, c)
+			return
+		}
+	}
+	s.compressed(g.due, now, c)
 }
 
 // check decompresses a kept stream, and counts its errors.

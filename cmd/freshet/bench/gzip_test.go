@@ -4,6 +4,7 @@ package bench
 
 import (
 	"bytes"
+	"compress/flate"
 	"compress/gzip"
 	"fmt"
 	"testing"
@@ -132,6 +133,20 @@ func TestGzipReadsWhatRelaysSend(t *testing.T) {
 			t.Fatalf("%d latencies for %d deliveries, from %v", measured, got.delivered, got.latency.quantile(0.01))
 		}
 	})
+}
+
+// The first event that a log compresses has no history, so a subscriber may get it compressed right after a gap.
+func TestGzipCountsTheLossBeforeACompressedEvent(t *testing.T) {
+	var sent bytes.Buffer
+	z, _ := flate.NewWriter(&sent, flate.DefaultCompression)
+	z.Write(append(appendData([]byte("data: "), 38, 38, 150), "\nid: 7-38\n\n"...))
+	z.Flush()
+	s := &subscriber{next: 1, gzip: &gzipStream{due: &schedule{}, begun: true}}
+	var got counts
+	s.text([]byte(opening+"event: freshet.gap\ndata: {}\nid: 7-37\n\n"), time.Now(), &got)
+	if err := s.receive(sent.Bytes(), time.Now(), &got); err != nil || got.delivered != 1 || got.lost != 37 {
+		t.Errorf("%d delivered, %d lost, %v; want 1 and 37", got.delivered, got.lost, err)
+	}
 }
 
 func TestGzipReportsABrokenBlock(t *testing.T) {

@@ -16,6 +16,7 @@ type subscriber struct {
 	opened  bool        // the first block has come
 	mirror  bool        // it gets frames, not text
 	resumed bool        // it has a new stream, which begins with events that it already has
+	skipped bool        // a gap has come, and no numbered event since
 	topic   int         // of run.topics
 	paced   bool        // the relay can skip events that are not the newest
 	all     []uint64    // numbers of the next events, if the stream has several topics
@@ -82,6 +83,7 @@ func (s *subscriber) block(block []byte, now time.Time, c *counts) {
 	case !isEvent && bytes.Contains(block, []byte("event: freshet.")):
 		if bytes.Contains(block, []byte("event: freshet.gap\n")) {
 			c.gaps++
+			s.skipped = true
 		}
 	case bytes.HasPrefix(block, retryPrefix):
 		s.end = parseSegmentEnd(block)
@@ -101,7 +103,7 @@ func (s *subscriber) block(block []byte, now time.Time, c *counts) {
 		c.delivered++
 		c.latency.record(now.Sub(time.Unix(0, due)))
 		*next = number + 1 + s.others
-		s.resumed = false
+		s.resumed, s.skipped = false, false
 	}
 }
 
