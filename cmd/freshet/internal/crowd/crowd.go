@@ -115,8 +115,34 @@ func (r *run) play(ctx context.Context) (*Report, error) {
 		return nil, refusal.error
 	}
 	witness.finish(context.WithoutCancel(ctx))
+	r.recordEnds()
 	r.complete(report)
 	return report, nil
+}
+
+// overdue is how long after another reader a viewer must have an event, if pulses tell it that it lacks nothing.
+const overdue = 10 * time.Second
+
+// recordEnds finds the misses that no later event has revealed, as at a relay that sends only pulses. Call it when all
+// readers have stopped.
+func (r *run) recordEnds() {
+	type end struct {
+		last *entry
+		due  time.Time
+	}
+	viewers := map[end]uint64{} // most viewers share an end, and each end may have many misses
+	for i := range r.viewers {
+		v := &r.viewers[i]
+		if v.confirmedAt.IsZero() {
+			continue
+		}
+		if last := v.place(); last != nil {
+			viewers[end{last, v.confirmedAt.Add(-overdue).Truncate(time.Second)}]++
+		}
+	}
+	for end, n := range viewers {
+		r.ledger.recordEnd(end.last, end.due, n)
+	}
 }
 
 // hopeless wraps the reason for ending a run at its first viewer.

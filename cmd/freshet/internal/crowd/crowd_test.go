@@ -182,6 +182,52 @@ func TestReportsTheOneEventThatIsDroppedOrRepeated(t *testing.T) {
 	}
 }
 
+// The step from the state to live events is where a relay is most likely to lose one.
+func TestReportsAMissRightAfterTheState(t *testing.T) {
+	for _, victims := range []int64{1, testViewers} {
+		relay := startRelay(t, rig.Settings{})
+		f := startFront(t, relay)
+		f.data = "a"
+		f.victims.Store(victims)
+		r := rehearse(t, relay, f.URL)
+		r.publish("a", "b")
+		r.awaitDeliveries(2*testViewers - victims)
+		if report := r.stop(); report.Missed != uint64(victims) || report.MissedEvents != 1 {
+			t.Errorf("want one event that %d viewers have missed: %+v", victims, report)
+		}
+	}
+}
+
+// No later event reveals this miss. But until the event is overdue, it may be on its way.
+func TestReportsAMissOfTheLastEventOnceItIsOverdue(t *testing.T) {
+	for age, want := range map[time.Duration]uint64{-time.Hour: 0, time.Hour: 1} {
+		relay := startRelay(t, rig.Settings{})
+		f := startFront(t, relay)
+		f.data = "b"
+		f.victims.Store(1)
+		r := rehearse(t, relay, f.URL)
+		r.publish("a", "b")
+		r.awaitDeliveries(2*testViewers - 1)
+		r.await("the last event in the ledger", func() bool { return r.backdate("b", age) })
+		if report := r.stop(); report.Missed != want || report.MissedEvents != want {
+			t.Errorf("with an event that is %v old, want %d missed: %+v", age, want, report)
+		}
+	}
+}
+
+// backdate makes the event with this data older. It returns false if no reader has had it yet.
+func (r *rehearsal) backdate(data string, age time.Duration) bool {
+	r.ledger.mu.Lock()
+	defer r.ledger.mu.Unlock()
+	for key, e := range r.ledger.entries {
+		if key.data == keyOf("", []byte(data)).data {
+			e.seenAt = e.seenAt.Add(-age)
+			return true
+		}
+	}
+	return false
+}
+
 func TestViewersResumeAtAnotherRelay(t *testing.T) {
 	relay := startRelay(t, rig.Settings{Retry: 50 * time.Millisecond})
 	doomed := startFront(t, relay)

@@ -2,7 +2,13 @@
 
 package crowd
 
-import "sync"
+import (
+	"cmp"
+	"hash/maphash"
+	"slices"
+	"sync"
+	"time"
+)
 
 // ledgerEvents is how many events a ledger remembers. A viewer that is further behind is not checked.
 const ledgerEvents = 1 << 16
@@ -17,16 +23,27 @@ const ledgerEvents = 1 << 16
 // The graph has no cycles, and does not depend on which reader was first.
 type ledger struct {
 	mu      sync.Mutex // guards what follows, and all entries
-	entries map[uint64]*entry
+	entries map[eventKey]*entry
+	byID    map[uint64]*entry   // the newest entry with each eventKey.id
 	order   []*entry            // a ring, by first sight
 	seen    uint64              // events so far
 	forks   map[*entry]struct{} // entries with several edges
-	settled faults              // repeats, and the misses of evicted entries
+	settled faults              // repeats, and the misses of evicted entries and of viewers that have stopped
+}
+
+// An eventKey has the hashes that identify an event. The id alone would not do, since a source may use one again.
+type eventKey struct{ id, data uint64 }
+
+var hashSeed = maphash.MakeSeed()
+
+func keyOf(id string, data []byte) eventKey {
+	return eventKey{maphash.String(hashSeed, id), maphash.Bytes(hashSeed, data)}
 }
 
 type entry struct {
-	hash      uint64
-	rank      uint64 // greater than that of each entry with an edge to this one, which keeps searches short
+	key       eventKey
+	seenAt    time.Time // by the first reader
+	rank      uint64    // greater than that of each entry with an edge to this one, which keeps searches short
 	edges     []edge
 	isEvicted bool
 	isMissed  bool // it is counted in settled.missedEvents
@@ -45,17 +62,35 @@ type faults struct {
 }
 
 func newLedger(events int) *ledger {
-	return &ledger{entries: map[uint64]*entry{}, order: make([]*entry, events), forks: map[*entry]struct{}{}}
+	return &ledger{
+		entries: map[eventKey]*entry{}, byID: map[uint64]*entry{},
+		order: make([]*entry, events), forks: map[*entry]struct{}{},
+	}
 }
 
-// record notes that a reader got the event with that hash, and returns what to pass as last next time. last is nil
-// at a reader's start, and wherever events may rightly be missing. viewers is 1, or 0 for a reader whose faults do not count.
-func (l *ledger) record(last *entry, hash uint64, viewers uint64) *entry {
+// place returns what to pass to record as last for a reader that has an id but not its event, as at the end of a state.
+// So a miss right after that id is found too. It returns nil for an empty id.
+func (l *ledger) place(id string) *entry {
+	if id == "" {
+		return nil
+	}
+	key := eventKey{id: maphash.String(hashSeed, id)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := l.entries[hash]
+	if e := l.byID[key.id]; e != nil {
+		return e
+	}
+	return l.add(key)
+}
+
+// record notes that a reader got the event with that key, and returns what to pass as last next time. last is nil
+// wherever events may rightly be missing. viewers is 1, or 0 for a reader whose faults do not count.
+func (l *ledger) record(last *entry, key eventKey, viewers uint64) *entry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := l.entries[key]
 	if e == nil {
-		e = l.add(hash)
+		e = l.add(key)
 	}
 	if last == nil || last.isEvicted {
 		return e
@@ -96,28 +131,51 @@ func (l *ledger) countRepeat(e *entry, viewers uint64) {
 	}
 }
 
-func (l *ledger) add(hash uint64) *entry {
+func (l *ledger) countMiss(e *entry, viewers uint64) {
+	l.settled.missed += viewers
+	if !e.isMissed {
+		e.isMissed = true
+		l.settled.missedEvents++
+	}
+}
+
+// recordEnd notes that viewers have stopped at last. They have missed the later events that a reader had before due.
+func (l *ledger) recordEnd(last *entry, due time.Time, viewers uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for e := last.next(); e != nil && e.seenAt.Before(due); e = e.next() {
+		l.countMiss(e, viewers)
+	}
+}
+
+// next returns the entry that follows without a bypass, or nil.
+func (e *entry) next() *entry {
+	if len(e.edges) == 0 {
+		return nil
+	}
+	return slices.MinFunc(e.edges, func(a, b edge) int { return cmp.Compare(a.to.rank, b.to.rank) }).to
+}
+
+func (l *ledger) add(key eventKey) *entry {
 	slot := &l.order[l.seen%uint64(len(l.order))]
 	if *slot != nil {
 		l.evict(*slot)
 	}
-	*slot = &entry{hash: hash}
-	l.entries[hash] = *slot
+	*slot = &entry{key: key, seenAt: time.Now()}
+	l.entries[key] = *slot
+	l.byID[key.id] = *slot
 	l.seen++
 	return *slot
 }
 
 func (l *ledger) evict(e *entry) {
 	if len(e.edges) > 1 {
-		eachMiss(e, func(missed *entry, viewers uint64) {
-			l.settled.missed += viewers
-			if !missed.isMissed {
-				missed.isMissed = true
-				l.settled.missedEvents++
-			}
-		})
+		eachMiss(e, l.countMiss)
 	}
-	delete(l.entries, e.hash)
+	delete(l.entries, e.key)
+	if l.byID[e.key.id] == e {
+		delete(l.byID, e.key.id)
+	}
 	delete(l.forks, e)
 	e.edges, e.isEvicted = nil, true // or a viewer that stays at e would keep all later entries in memory
 }

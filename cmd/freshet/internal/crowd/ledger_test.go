@@ -50,7 +50,7 @@ func TestLedgerCountsFaultsInAnyOrder(t *testing.T) {
 		for len(readers) > 0 {
 			i := rapid.IntRange(0, len(readers)-1).Draw(t, "next")
 			r := readers[i]
-			r.last = l.record(r.last, r.events[0], 1)
+			r.last = l.record(r.last, eventKey{id: r.events[0]}, 1)
 			if r.events = r.events[1:]; len(r.events) == 0 {
 				readers = append(readers[:i], readers[i+1:]...)
 			}
@@ -65,7 +65,7 @@ func TestLedgerCountsAReplayThatBeginsTooEarly(t *testing.T) {
 	l := newLedger(64)
 	var last *entry
 	for _, n := range []uint64{1, 2, 3, 4, 2, 3, 4, 5} {
-		last = l.record(last, n, 1)
+		last = l.record(last, eventKey{id: n}, 1)
 	}
 	if got, want := l.faults(), (faults{doubled: 3, doubledEvents: 3}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
@@ -76,17 +76,17 @@ func TestLedgerIsBoundedAndKeepsItsCounts(t *testing.T) {
 	const size = 16
 	l := newLedger(size)
 	var whole, lossy *entry
-	stuck := l.record(nil, 0, 1)
+	stuck := l.record(nil, eventKey{id: 0}, 1)
 	for n := range uint64(1000) {
-		whole = l.record(whole, n, 1)
+		whole = l.record(whole, eventKey{id: n}, 1)
 		if n%100 != 50 {
-			lossy = l.record(lossy, n, 1)
+			lossy = l.record(lossy, eventKey{id: n}, 1)
 		}
 	}
 	if got, want := l.faults(), (faults{missed: 10, missedEvents: 10}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if len(l.entries) != size || len(l.forks) != 0 || stuck.edges != nil {
+	if len(l.entries) != size || len(l.byID) != size || len(l.forks) != 0 || stuck.edges != nil {
 		t.Errorf("it keeps %d entries, %d forks, and %v for a stuck reader; want %d and nothing else", len(l.entries), len(l.forks), stuck.edges, size)
 	}
 }

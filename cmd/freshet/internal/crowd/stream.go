@@ -11,7 +11,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"net/http"
 	"net/url"
@@ -216,7 +215,7 @@ func (s *stream) event(e *sse.Event) error {
 		s.bound = time.Duration(data.Interval)*time.Millisecond + pulseSlack
 		s.pulse(time.UnixMilli(data.Time), now)
 	case sse.TypeState:
-		s.last = nil
+		s.last, s.isAfterGap = nil, false
 		if data.CatchUp {
 			s.run.counts.catchUps.Add(1)
 		}
@@ -224,6 +223,7 @@ func (s *stream) event(e *sse.Event) error {
 		s.last = nil
 		if !s.isInState { // one in a state precedes the viewer
 			s.run.counts.gaps.Add(1)
+			s.isAfterGap = true
 		}
 	case sse.TypeSource:
 		s.source(data.Status == "down", now)
@@ -283,7 +283,11 @@ func (s *stream) comment(line []byte) {
 
 func (s *stream) pulse(sent, now time.Time) {
 	s.pulseTime = sent
-	until := s.clock.local(sent, now).Add(s.bound)
+	sentAt := s.clock.local(sent, now)
+	if !s.isDoubted {
+		s.confirmedAt = sentAt
+	}
+	until := sentAt.Add(s.bound)
 	s.update(func(status *status) {
 		if s.isDoubted {
 			status.doubt(now)
@@ -302,12 +306,6 @@ func (s *stream) value(e *sse.Event) {
 		return
 	}
 	s.run.counts.deliveries.Add(1)
-	s.last = s.run.ledger.record(s.last, hashEvent(e.ID, e.Data), 1)
-}
-
-var hashSeed = maphash.MakeSeed()
-
-// hashEvent identifies an event. The id alone would not do, since a source may use one again.
-func hashEvent(id string, data []byte) uint64 {
-	return 31*maphash.String(hashSeed, id) + maphash.Bytes(hashSeed, data)
+	s.last = s.run.ledger.record(s.place(), keyOf(e.ID, e.Data), 1) // lastID is still that of the previous block
+	s.isAfterGap = false
 }

@@ -30,10 +30,13 @@ type viewer struct {
 	sessions tls.ClientSessionCache
 	lastID   string
 	log      string        // the token of the log that lastID belongs to
-	last     *entry        // its last live event; nil = the next one need not follow another
+	last     *entry        // its last live event; nil = it has had none since a state or a gap
 	turn     time.Duration // its share of a crowd's spread
 	bound    time.Duration // how long a pulse is proof; 0 = the last stream had none
 	clock    clock
+
+	isAfterGap  bool      // its next live event need not follow lastID
+	confirmedAt time.Time // when the last pulse without a mark was sent
 
 	mu sync.Mutex // guards status
 	status
@@ -79,6 +82,14 @@ func (v *viewer) follow(ctx context.Context) {
 		}
 		candidates = v.run.relays.after(s.relay)
 	}
+}
+
+// place returns the entry that the viewer's next live event must follow; nil = any may come.
+func (v *viewer) place() *entry {
+	if v.last != nil || v.isAfterGap || isStateID(v.lastID) {
+		return v.last
+	}
+	return v.run.ledger.place(v.lastID)
 }
 
 // tryEach reads a stream from the first relay that accepts a connection, and returns it when it has ended.

@@ -69,9 +69,12 @@ func (w *witness) poll(ctx context.Context) (hasMore bool) {
 		if isControl || isStateID(w.lastID) || isStateID(e.ID) {
 			w.last = nil
 		} else {
-			w.last = w.run.ledger.record(w.last, hashEvent(e.ID, []byte(e.Data)), 0)
+			w.last = w.run.ledger.record(w.last, keyOf(e.ID, []byte(e.Data)), 0)
 		}
 		w.lastID = e.ID
+	}
+	if w.lastID == "" { // the first response
+		w.last = w.run.ledger.place(p.ID)
 	}
 	w.lastID = p.ID
 	w.run.hasWitness.Store(true)
