@@ -15,7 +15,8 @@ import (
 )
 
 // A relay with a key listens by default on the address of this machine that cluster.join names, since the others dial it. Otherwise it
-// listens on the private address, where strangers cannot reach it. If there are several, the operator must choose.
+// listens on the private address, where strangers cannot reach it. If there are several, the operator must choose. DNS alone never
+// makes it listen on a public address.
 
 // interfaceAddress is an address of a network interface.
 type interfaceAddress struct {
@@ -26,6 +27,8 @@ type interfaceAddress struct {
 
 // carrierNAT is the shared address space (RFC 6598), which overlay networks use.
 var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
+
+func isPrivate(ip netip.Addr) bool { return ip.IsPrivate() || carrierNAT.Contains(ip) }
 
 // hostBridge matches the interfaces that Docker, Podman, LXC, Incus and libvirt create for a machine's own containers and guests. Other
 // machines cannot reach their addresses, and often have the same ones.
@@ -41,12 +44,18 @@ func (e bridgeError) Error() string {
 // servesJoin reports whether the bridge may do all the same: the relay joins nobody, or one of the machine's own containers.
 func (e bridgeError) servesJoin(join []string) bool {
 	return len(join) == 0 || slices.ContainsFunc(join, func(address string) bool {
-		if host, _, err := net.SplitHostPort(address); err == nil {
-			address = host
-		}
-		ip, err := netip.ParseAddr(address)
-		return err == nil && e.bridge.network.Contains(ip)
+		ip, ok := literalAddress(address)
+		return ok && e.bridge.network.Contains(ip)
 	})
+}
+
+// literalAddress returns the IP address of HOST or HOST:PORT; ok is false if the host is a name.
+func literalAddress(address string) (_ netip.Addr, ok bool) {
+	if host, _, err := net.SplitHostPort(address); err == nil {
+		address = host
+	}
+	ip, err := netip.ParseAddr(strings.Trim(address, "[]"))
+	return ip, err == nil
 }
 
 // privateAddress returns the address of this machine at which the other relays probably reach it.
@@ -90,7 +99,8 @@ func (n *Node) joinedAddress() (_ netip.Addr, ok bool) {
 }
 
 // chooseJoined returns a local address that join names, directly or through DNS. Of several it prefers the usual
-// choice, and then IPv4. Loopback does not count, since many systems resolve their own name to it.
+// choice, and then IPv4. Loopback does not count, nor does a public address or a hostBridge that only a name gives:
+// many systems resolve their own name to one of those, while the other machines resolve it to the private address.
 func chooseJoined(network Network, join []string, local []interfaceAddress, usual netip.Addr) (_ netip.Addr, ok bool) {
 	isUnusual := func(a interfaceAddress) bool { return a.IsGlobalUnicast() && a.Addr != usual }
 	if !slices.ContainsFunc(local, isUnusual) {
@@ -103,10 +113,14 @@ func chooseJoined(network Network, join []string, local []interfaceAddress, usua
 	}
 	lookups.Wait()
 	var own []netip.Addr
-	for _, at := range slices.Concat(found...) {
-		isLocal := slices.ContainsFunc(local, func(a interfaceAddress) bool { return a.Addr == at.Addr() })
-		if isLocal && at.Addr().IsGlobalUnicast() {
-			own = append(own, at.Addr())
+	for i, address := range join {
+		_, isLiteral := literalAddress(address)
+		for _, a := range local {
+			isNamed := slices.ContainsFunc(found[i], func(at netip.AddrPort) bool { return at.Addr() == a.Addr })
+			isForPeers := isPrivate(a.Addr) && !hostBridge.MatchString(a.interfaceName)
+			if isNamed && a.IsGlobalUnicast() && (isLiteral || isForPeers) {
+				own = append(own, a.Addr)
+			}
 		}
 	}
 	switch {
@@ -134,6 +148,9 @@ func (n *Node) advertiseJoined() {
 // defaultGossipHost is joinedAddress, or privateAddress, or a bridge's address for a relay that may be content with it.
 func (n *Node) defaultGossipHost() (netip.Addr, error) {
 	if ip, ok := n.joinedAddress(); ok {
+		if !isPrivate(ip) {
+			n.Log.Warn("listening for relays on a public address, because cluster.join has it: admit only relays in the firewall", "address", ip)
+		}
 		return ip, nil
 	}
 	ip, err := privateAddress()
@@ -161,7 +178,7 @@ func routedAddresses() []netip.Addr {
 // choosePrivate returns the private address on the route to the internet, or else the only private one that is not on a hostBridge.
 // It prefers IPv4.
 func choosePrivate(local []interfaceAddress, routed []netip.Addr) (netip.Addr, error) {
-	private := slices.DeleteFunc(slices.Clone(local), func(a interfaceAddress) bool { return !a.IsPrivate() && !carrierNAT.Contains(a.Addr) })
+	private := slices.DeleteFunc(slices.Clone(local), func(a interfaceAddress) bool { return !isPrivate(a.Addr) })
 	for _, r := range routed {
 		if slices.ContainsFunc(private, func(a interfaceAddress) bool { return a.Addr == r }) {
 			return r, nil

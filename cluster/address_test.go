@@ -58,10 +58,10 @@ func (n namedHosts) Resolve(_ context.Context, name string) ([]netip.Addr, error
 }
 
 func TestChooseJoined(t *testing.T) {
-	network := namedHosts{names: map[string]string{"self": "100.64.0.1", "other": "100.64.0.2"}}
+	network := namedHosts{names: map[string]string{"self": "100.64.0.1", "other": "100.64.0.2", "public": "203.0.113.7", "bridge": "172.17.0.1"}}
 	usual := netip.MustParseAddr("172.19.0.2")
-	local := []interfaceAddress{{Addr: usual}}
-	for _, ip := range []string{"127.0.1.1", "fe80::1", "100.64.0.1", "fdaa:0:1::2"} {
+	local := []interfaceAddress{{Addr: usual}, {Addr: netip.MustParseAddr("172.17.0.1"), interfaceName: "docker0"}}
+	for _, ip := range []string{"127.0.1.1", "fe80::1", "100.64.0.1", "fdaa:0:1::2", "203.0.113.7"} {
 		local = append(local, interfaceAddress{Addr: netip.MustParseAddr(ip)})
 	}
 	for join, want := range map[string]string{
@@ -70,6 +70,9 @@ func TestChooseJoined(t *testing.T) {
 		"fdaa:0:1::2 100.64.0.1":         "100.64.0.1",
 		"100.64.0.1 172.19.0.2":          "172.19.0.2",
 		"nobody other self:7946":         "100.64.0.1",
+		"public bridge other":            "",
+		"public fdaa:0:1::2":             "fdaa:0:1::2",
+		"203.0.113.7:7946 other":         "203.0.113.7",
 		"other 127.0.1.1 fe80::1":        "",
 		"":                               "",
 	} {
