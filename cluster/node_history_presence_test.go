@@ -64,6 +64,19 @@ func TestPresenceFile(t *testing.T) {
 	}
 }
 
+// Release 0.7.0 writes the second file. Earlier releases wrote a presence only in a cluster.
+func TestPresenceFileTellsWhoWroteIt(t *testing.T) {
+	for name, want := range map[string]bool{"presence": true, "presence-alone": false} {
+		golden, err := os.ReadFile(filepath.Join("testdata", name))
+		must(t, err)
+		folder := t.TempDir()
+		must(t, os.WriteFile(filepath.Join(folder, presenceFile), golden, 0o600))
+		if stored, _ := readPresence(folder); stored == nil || isMembersPresence(stored) != want {
+			t.Errorf("%s reads as %x; want a member's: %v", name, stored, want)
+		}
+	}
+}
+
 // A time without events is no absence.
 func TestQuietSingleRelayBecomesAClusterWithoutAMark(t *testing.T) {
 	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
