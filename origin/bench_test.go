@@ -164,7 +164,7 @@ func BenchmarkSource(b *testing.B) {
 			b.Fatal(err)
 		}
 		p.reader = readerOf(body)
-		stop := p.startReading(b.Context(), nil)
+		stop := p.startReading(b.Context())
 		if err := p.read(b.Context(), b.Context(), nil); err != io.EOF || sink.n != n {
 			b.Fatal(err, sink.n)
 		}

@@ -69,7 +69,7 @@ func (p *pull) advance(cursor string) {
 
 // save passes on the place of a Run, and its Bookmark.
 func (p *pull) save() {
-	if s := p.source; s.Template == "" && s.Moved != nil {
+	if s := p.source; s.Template == "" && s.Moved != nil && !p.repair.holdsPlace() {
 		s.Moved(p.place())
 	}
 	p.saveBookmark()
@@ -79,6 +79,7 @@ func (p *pull) save() {
 func (p *pull) saveBookmark() {
 	s := p.source
 	switch {
+	case p.repair.holdsPlace():
 	case s.Template != "" && s.TopicBookmarked != nil:
 		s.TopicBookmarked(p.topic, p.bookmark())
 	case s.Template == "" && s.Bookmarked != nil:

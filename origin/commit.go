@@ -71,7 +71,7 @@ func (p *pull) add(topic string, e sse.Event) {
 // addPolled is add for a change that a poll has brought.
 func (p *pull) addPolled(topic string, e sse.Event) {
 	p.add(topic, e)
-	if !e.Remove {
+	if !e.Remove && p.source.can.Poll > 0 {
 		p.noteTime(e.Data)
 	}
 }
@@ -85,6 +85,9 @@ func (p *pull) flush(ctx context.Context) (err error) {
 	}
 	newest := p.batch.newest
 	p.batch = batch{}
+	if err := p.markBlankGroups(ctx, groups); err != nil {
+		return err
+	}
 	var owed []string
 	for _, g := range groups {
 		if _, isOwed := p.losses.owedBeforeEvent(g.topic); isOwed {
@@ -146,7 +149,7 @@ func (p *pull) write(ctx context.Context, g group) (w written) {
 // settle acts on the Sink's answer. If the Sink has refused one event, settle writes the events after it.
 func (p *pull) settle(ctx context.Context, g group, w written) error {
 	for last := p.holeHere(gapRefused).lastEventID; ; {
-		p.committed(g.topic, g.events[:w.count], w.id, len(g.doubts) > 0)
+		p.committed(g.topic, g.events[:w.count], w.id, g.doubts)
 		if w.err == nil {
 			return nil
 		}
@@ -175,7 +178,7 @@ func (p *pull) settle(ctx context.Context, g group, w written) error {
 		if w.count > 0 && !p.source.maps() {
 			last = cmp.Or(g.events[w.count-1].ID, last)
 		}
-		if err := p.reportLoss(ctx, g.topic, hole{last, "", gapRefused}); err != nil {
+		if err := p.reportLoss(ctx, g.topic, hole{lastEventID: last, reason: gapRefused}); err != nil {
 			return err
 		}
 		p.repeats.add(g.topic, refused)
@@ -188,15 +191,16 @@ func (p *pull) settle(ctx context.Context, g group, w written) error {
 }
 
 // committed notes that the Sink has committed events. id is the one that the last of them has in the log,
-// or with gapped, that of a gap after them.
-func (p *pull) committed(topic string, events []sse.Event, id string, gapped bool) {
+// or with doubts, that of a gap after them.
+func (p *pull) committed(topic string, events []sse.Event, id string, doubts map[string]bool) {
 	if len(events) == 0 {
 		return
 	}
-	metrics := p.source.Metrics
+	metrics, gapped := p.source.Metrics, len(doubts) > 0
 	for i := range events {
 		p.repeats.add(topic, &events[i])
 		p.claim(topic, &events[i])
+		p.repair.noteStreamed(topic, &events[i], doubts[events[i].Key])
 	}
 	p.addToSample(topic, events)
 	p.keys.noteValues(events, gapped)

@@ -55,9 +55,13 @@ type deliveryState struct {
 	batch  batch             // events that are not committed yet
 
 	// Of the connection.
-	reader  reader
-	queue   *queue.Queue[read]
-	arrived time.Time // when the current message did
+	reader     reader
+	queue      *queue.Queue[read]
+	disconnect context.CancelCauseFunc
+	openedAt   time.Time
+	arrived    time.Time // when the current message did
+	hasEvents  bool
+	resent     resent
 
 	// Buffers for the current message.
 	mapped  []sse.Event
@@ -71,6 +75,7 @@ func (p *pull) begin(ctx context.Context, resumed bool) error {
 	p.everOpen = true
 	p.resuming, p.overlap, p.replaced = true, false, false
 	p.batch, p.stored = batch{}, nil
+	p.arrived, p.hasEvents, p.resent = p.openedAt, false, resent{}
 	p.repeats.begin()
 	p.echoUntil, p.inEcho = time.Time{}, false
 	if resumed && p.repeats.count == 0 {
@@ -83,6 +88,7 @@ func (p *pull) begin(ctx context.Context, resumed bool) error {
 	if err := p.checkOpening(ctx, resumed); err != nil {
 		return err
 	}
+	p.awaitFirstResponse(ctx)
 	p.noteAccepted()
 	return nil
 }
@@ -111,7 +117,10 @@ func (p *pull) deliver(ctx context.Context, e *sse.Event, original []byte) error
 		p.continuity.Reported()
 	}
 	p.lastID = cmp.Or(e.ID, p.lastID)
-	if p.isRepeat(topic, e) {
+	p.hasEvents = true
+	isRepeat := p.isRepeat(topic, e)
+	p.noteResentValue(topic, e, isRepeat)
+	if isRepeat {
 		metrics.repeats.Inc()
 		return nil
 	}

@@ -74,7 +74,7 @@ func (f *fetches) catchUpTime() time.Duration { return f.backlog / backlogRelief
 // fetch returns the body of a URL for the current message.
 func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
 	f := &p.fetches
-	target, own, err := p.fetchTarget(link)
+	target, own, err := p.source.fetchTarget(f.base, p.urls, link)
 	if err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
@@ -109,10 +109,10 @@ func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
 	return body, nil
 }
 
-// fetchTarget resolves a link, and checks that the feed may request it. own says that it leads to a
-// server of the feed, which gets its credentials.
-func (p *pull) fetchTarget(link string) (target string, own bool, err error) {
-	base := asHTTP(p.fetches.base)
+// fetchTarget resolves a link against the URL of the connection, and checks that the feed may request it. own says
+// that it leads to one of the feed's URLs' servers, which gets its credentials.
+func (s *Source) fetchTarget(from string, urls []string, link string) (target string, own bool, err error) {
+	base := asHTTP(from)
 	if base == nil {
 		return "", false, errors.New("it is for HTTP and WebSocket feeds only")
 	}
@@ -123,14 +123,14 @@ func (p *pull) fetchTarget(link string) (target string, own bool, err error) {
 		return "", false, errors.New("the URL must be relative, or http(s)://HOST/PATH")
 	}
 	to.User, to.Fragment = nil, ""
-	for _, address := range slices.Concat([]string{p.fetches.base}, p.urls) {
+	for _, address := range slices.Concat([]string{from}, urls) {
 		if server := asHTTP(address); server != nil && originOf(server) == originOf(to) {
 			to.User = server.User
 			return to.String(), true, nil
 		}
 	}
 	switch {
-	case !slices.ContainsFunc(p.source.Redirects, func(host string) bool { return hostMatches(host, to) }):
+	case !slices.ContainsFunc(s.Redirects, func(host string) bool { return hostMatches(host, to) }):
 		return "", false, fmt.Errorf("the URL leads to %s; a feed fetches only from %s, and from the hosts in redirects", originOf(to), originOf(base))
 	case base.Scheme == "https" && to.Scheme != "https":
 		return "", false, fmt.Errorf("the URL leads to %s; a feed with TLS fetches only with https", originOf(to))
@@ -192,20 +192,11 @@ func (c *caller) fetch(ctx context.Context, target string, own bool, left time.D
 
 // fetchWithLogin makes the request. If a reused login is refused, it tries once more with a new one.
 func (c *caller) fetchWithLogin(ctx context.Context, target string, own bool, room int) (body []byte, err error) {
-	r := c.source.request("", c.topic, "") // without the target, in which no placeholder may be replaced
-	r.Client = cmp.Or(c.client, r.Client)
-	if !own {
-		r.Header = http.Header{"User-Agent": {"freshet"}}
-	} else if r, err = r.authorize(ctx, c.session.Authorize); err != nil {
+	r, err := c.fetchRequest(ctx, target, own)
+	if err != nil {
 		return nil, err
 	}
-	r.URL, r.IdleTimeout = target, min(r.IdleTimeout, fetchTimeout)
-	r.Header.Del("Sec-WebSocket-Protocol")
-	began := time.Now()
-	body, _, err = download(ctx, r, room)
-	if err != nil && time.Since(began) >= r.IdleTimeout {
-		return nil, fmt.Errorf("the response was not complete within %v", r.IdleTimeout)
-	}
+	body, _, err = downloadInTime(ctx, r, room)
 	if err == nil {
 		err = c.source.failure(trimBody(body))
 	}
@@ -213,6 +204,30 @@ func (c *caller) fetchWithLogin(ctx context.Context, target string, own bool, ro
 		return c.fetchWithLogin(ctx, target, own, room)
 	}
 	return body, err
+}
+
+// fetchRequest returns the Request for a fetch. It may have to log in.
+func (c *caller) fetchRequest(ctx context.Context, target string, own bool) (r Request, err error) {
+	r = c.source.request("", c.topic, "") // without the target, in which no placeholder may be replaced
+	r.Client = cmp.Or(c.client, r.Client)
+	if !own {
+		r.Header = http.Header{"User-Agent": {"freshet"}}
+	} else if r, err = r.authorize(ctx, c.session.Authorize); err != nil {
+		return r, err
+	}
+	r.URL, r.IdleTimeout = target, min(r.IdleTimeout, fetchTimeout)
+	r.Header.Del("Sec-WebSocket-Protocol")
+	return r, nil
+}
+
+// downloadInTime is download with an error that names the timeout.
+func downloadInTime(ctx context.Context, r Request, limit int) (body []byte, header http.Header, err error) {
+	began := time.Now()
+	body, header, err = download(ctx, r, limit)
+	if err != nil && time.Since(began) >= r.IdleTimeout {
+		return nil, nil, fmt.Errorf("the response was not complete within %v", r.IdleTimeout)
+	}
+	return body, header, err
 }
 
 // abandon appends the outputs of a message whose fetch has failed: a loss, and the program's cursor.

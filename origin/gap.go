@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"freshet/ringbuf"
 )
 
 // A loss in an unknown topic may concern any topic of the feed:
@@ -43,6 +45,9 @@ func (p *pull) noteEvent(topic string) {
 	l := &p.losses
 	l.begun = true
 	delete(l.gapped, topic)
+	if p.repair != nil {
+		delete(p.repair.gapped, topic)
+	}
 	if p.topic == "" && (p.source.Index == nil || l.backlog.reason != "") {
 		l.open.put(topic, struct{}{})
 		l.listed = l.listed && l.open.len() < maxNamed
@@ -85,6 +90,17 @@ func (p *pull) isNamed(topic string) bool { return slices.Contains(p.constantTop
 
 // reportLoss reports missing events in one topic, or if that is "", in all topics of the feed.
 func (p *pull) reportLoss(ctx context.Context, topic string, h hole) error {
+	isRepaired, err := p.repairLoss(ctx, topic, h)
+	if !isRepaired {
+		err = p.reportUnrepaired(ctx, topic, h)
+	}
+	if err != nil || p.source.can.Poll > 0 {
+		return err
+	}
+	return p.noteResendableGap(ctx, topic, h.reason)
+}
+
+func (p *pull) reportUnrepaired(ctx context.Context, topic string, h hole) error {
 	dueAt := p.losses.repeats.lastGap.Add(gapInterval)
 	if err := p.gap(ctx, topic, h); err != nil {
 		return err
@@ -101,6 +117,15 @@ func (p *pull) reportLoss(ctx context.Context, topic string, h hole) error {
 
 // gap makes one topic end with a gap, or if that is "", all topics of the feed that exist.
 func (p *pull) gap(ctx context.Context, topic string, h hole) error {
+	if err := p.outdate(ctx, topic, h); err != nil {
+		return err
+	}
+	p.repair.noteGap(cmp.Or(topic, p.topic), p.lossTime())
+	return nil
+}
+
+// outdate is gap for a loss that the repair knows of.
+func (p *pull) outdate(ctx context.Context, topic string, h hole) error {
 	l := &p.losses
 	if p.keys != nil {
 		p.keys.Gap()
@@ -221,14 +246,18 @@ func (p *pull) inheritTopics(ctx context.Context) error {
 		return err
 	}
 	p.beginBacklog(h)
+	p.repair.noteGap("", p.openedAt)
 	return nil
 }
 
 func (p *pull) gapIn(ctx context.Context, topics []string, h hole) (failed error) {
+	if len(topics) == 0 {
+		return nil
+	}
 	slices.Sort(topics)
 	topics = slices.Compact(topics)
 	errs := make([]error, len(topics))
-	concurrently(len(topics), func(i int) { errs[i] = p.source.Sink.Gap(ctx, topics[i], h.lastEventID, h.oldestID) })
+	concurrently(len(topics), func(i int) { errs[i] = p.source.commitGap(ctx, topics[i], h) })
 	told, now := 0, time.Now()
 	for i, topic := range topics {
 		switch err := errs[i]; {
@@ -236,6 +265,9 @@ func (p *pull) gapIn(ctx context.Context, topics []string, h hole) (failed error
 			p.losses.forget(topic)
 		case err != nil:
 			failed = cmp.Or(failed, fmt.Errorf("commit gap: %w", err))
+		case h.effect != outdatesAll:
+			told++
+			p.repair.noteTold(topic)
 		default:
 			told++
 			p.losses.noteGap(now, topic)
@@ -244,11 +276,24 @@ func (p *pull) gapIn(ctx context.Context, topics []string, h hole) (failed error
 			}
 		}
 	}
-	if told > 0 {
+	if told > 0 && h.reason != "" {
 		p.source.Metrics.gaps[h.reason].Add(float64(told))
 		if p.source.mayExplain("gap", string(h.reason), time.Second) {
 			p.log.Warn("gap", "reason", string(h.reason), "topics", told)
 		}
 	}
 	return failed
+}
+
+func (s *Source) commitGap(ctx context.Context, topic string, h hole) error {
+	if h.effect == outdatesAll {
+		return s.Sink.Gap(ctx, topic, h.lastEventID, h.oldestID)
+	}
+	gap := ringbuf.Gap{Topic: topic, LastEventID: h.lastEventID, OldestID: h.oldestID, Reason: ringbuf.GapOrigin}
+	if h.effect == lacksKeys {
+		gap.Partial = true
+	} else {
+		gap.Key = new("")
+	}
+	return s.optional.gaps.AppendGap(ctx, gap, h.effect == completes)
 }

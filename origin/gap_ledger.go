@@ -12,8 +12,19 @@ const (
 type hole struct {
 	lastEventID string
 	oldestID    string
-	reason      gapReason
+	reason      gapReason // "" = nothing is lost, and the gap only sets or clears a mark
+	effect      gapEffect
 }
+
+// A gapEffect says what a gap means for its topic's state. All but the first need a gapStore.
+type gapEffect int
+
+const (
+	outdatesAll gapEffect = iota
+	outdatesNone
+	lacksKeys
+	completes
+)
 
 // losses says which topics a pull still owes a gap. It has no I/O and no clock. Which topics end with a gap
 // in the long run, only their logs know; see Index.

@@ -216,6 +216,9 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 		e.Data = old.Data
 	case !isPatch:
 	case verdict == mergepatch.Outdated, verdict == mergepatch.Lost, verdict == mergepatch.Doubtful && !firstIsWhole:
+		if err := p.noteWithheld(ctx, topic, e); err != nil {
+			return err
+		}
 		p.withhold(t, old, e)
 		o.Kind, o.Err = OutputIgnored, fmt.Errorf("a patch for the key %q of %s is withheld: %w", e.Key, topic, errWithheld)
 		return nil

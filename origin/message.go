@@ -137,15 +137,7 @@ func (p *pull) interpretData(ctx context.Context, dst []Output, m sse.Event) []O
 func (p *pull) mapMessage(dst []Output, m sse.Event) []Output {
 	s := p.source
 	var err error
-	p.mapped, err = s.Mapper.Map(p.mapped, m, func(why error) {
-		if loss, ok := errors.AsType[*LostError](why); ok && len(loss.Topics) > 0 {
-			for _, topic := range loss.Topics {
-				p.dropped = append(p.dropped, lost(topic, why))
-			}
-		} else {
-			p.dropped = append(p.dropped, Output{Kind: OutputIgnored, Err: why})
-		}
-	})
+	p.mapped, err = s.Mapper.Map(p.mapped, m, func(why error) { p.dropped = appendDropped(p.dropped, why) })
 	switch {
 	case err != nil:
 		p.mapped, p.dropped = p.mapped[:0], p.dropped[:0]
@@ -163,6 +155,18 @@ func (p *pull) mapMessage(dst []Output, m sse.Event) []Output {
 		for i := range p.mapped {
 			p.mapped[i].ID = itemID(m.ID, i)
 		}
+	}
+	return dst
+}
+
+// appendDropped appends the outputs for an item that a Mapper has dropped.
+func appendDropped(dst []Output, why error) []Output {
+	loss, ok := errors.AsType[*LostError](why)
+	if !ok || len(loss.Topics) == 0 {
+		return append(dst, Output{Kind: OutputIgnored, Err: why})
+	}
+	for _, topic := range loss.Topics {
+		dst = append(dst, lost(topic, why))
 	}
 	return dst
 }

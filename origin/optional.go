@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"freshet/origin/sse"
+	"freshet/ringbuf"
 )
 
 // This file has every optional method that a Source looks for. Their names and signatures are API.
@@ -18,6 +19,7 @@ type optionals struct {
 	silence  silenceKeeper
 	replica  replicaStore
 	doubts   doubtingStore
+	gaps     gapStore
 	expiry   expiringStore
 	sharing  sharingIndex
 	viewers  viewersIndex
@@ -33,6 +35,7 @@ func (s *Source) setUpOptionals() {
 	o.silence, _ = s.Log.(silenceKeeper)
 	o.replica, _ = s.Store.(replicaStore)
 	o.doubts, _ = s.Store.(doubtingStore)
+	o.gaps, _ = s.Store.(gapStore)
 	o.expiry, _ = s.Store.(expiringStore)
 	o.sharing, _ = s.Index.(sharingIndex)
 	o.viewers, _ = s.Index.(viewersIndex)
@@ -78,6 +81,12 @@ type replicaStore interface {
 type doubtingStore interface {
 	// AppendDoubtful is like Sink.Append, and follows the events with a gap for each of the keys.
 	AppendDoubtful(ctx context.Context, topic string, events []sse.Event, keys []string) (committed int, id string, err error)
+}
+
+type gapStore interface {
+	// AppendGap is like Sink.Gap, for a gap with a Key or Partial. With completes, it says instead that the
+	// topic has no keys, and lacks none.
+	AppendGap(ctx context.Context, gap ringbuf.Gap, completes bool) error
 }
 
 type expiringStore interface {
@@ -238,4 +247,9 @@ type rememberingInterpreter interface {
 // should go on without the response.
 type fetchingInterpreter interface {
 	SetFetch(fetch func(link string) (body []byte, err error))
+}
+
+type snapshotInterpreter interface {
+	// SetSnapshotURL says that the only message is the response to that URL, and so about all topics of the feed.
+	SetSnapshotURL(url string)
 }

@@ -70,6 +70,7 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 		}
 		outputs, fits = vetted, isWhole
 	}
+	p.noteResentSnapshot(ctx, outputs)
 	if err := p.apply(ctx, outputs); err != nil {
 		return err
 	}
@@ -107,6 +108,9 @@ func (p *pull) apply(ctx context.Context, outputs []Output) error {
 		p.unmapped(unusable)
 	}
 	p.restating = snapshots > 0
+	if p.restating {
+		defer p.noteSnapshots(outputs) // after any gap among them
+	}
 	if snapshots > 0 && p.source.hasWholeValues(outputs) {
 		return p.applyKeyedSnapshot(ctx, outputs)
 	} else if snapshots > 0 {

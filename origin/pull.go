@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/url"
 	"slices"
+	"sync"
 	"time"
 
 	"freshet/origin/internal/continuity"
@@ -40,7 +41,8 @@ type pull struct {
 	losses losses
 	polls  polls
 	keys   *plannedKeys // nil = the Source has no KeyPlan
-	isOpen bool         // it counts as an open stream
+	repair *repair
+	isOpen bool // it counts as an open stream
 
 	wasCutShort bool // an opening has ended as replayInterrupted
 }
@@ -51,6 +53,7 @@ func (s *Source) newPull(topic string, urls []string, from *continuity.Machine, 
 		source: s,
 		caller: &caller{source: s, topic: topic, session: s.newSession()},
 		keys:   s.newPlannedKeys(),
+		repair: s.newRepair(),
 		topic:  topic,
 		urls:   urls,
 		log:    s.Logger.With("feed", s.Name),
@@ -90,6 +93,7 @@ func (p *pull) run(ctx context.Context) error {
 	defer p.health.Stop()
 	defer p.caller.session.Close()
 	defer p.countOpen(false)
+	defer p.repair.stop()
 	for wait := time.Until(p.pause.until); p.await(ctx, wait) == nil; {
 		client := p.source.clients.acquire()
 		p.caller.client = client.Client
@@ -214,6 +218,9 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		return err
 	}
 	p.lag.connecting()
+	if err := p.startRepair(ctx); err != nil {
+		return err
+	}
 	metrics := p.source.Metrics
 	began, resume := time.Now(), p.continuity.Request()
 	p.caller.cursor, p.hasMessages, p.waited = resume, false, 0
@@ -231,13 +238,15 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	}
 	defer r.Close()
 	awaited := time.Since(began)
-	p.reader = readerOf(r)
+	p.reader, p.openedAt, p.disconnect = readerOf(r), time.Now(), disconnect
 	p.caller.session.Accepted()
 	metrics.attempt(nil)
 	p.countOpen(true)
 	defer p.keys.use(connection, disconnect)()
 	p.log.Log(ctx, p.level, "feed open", "resume", resume)
 
+	stopReading := sync.OnceFunc(p.startReading(connection))
+	defer stopReading()
 	wasOpen := p.everOpen
 	if err := p.begin(ctx, resume != ""); err != nil {
 		return err
@@ -248,7 +257,6 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	if _, isHTTP := p.source.transport.(HTTPStream); isHTTP {
 		p.health.Awaited(awaited)
 	}
-	stopReading := p.startReading(connection, disconnect)
 	err = p.read(ctx, connection, opening)
 	stopReading()
 	if isInterrupted := opening.finish(err, p.wasCutShort); isInterrupted {

@@ -7,6 +7,7 @@ import (
 
 	"freshet/origin/internal/health"
 	"freshet/origin/internal/queue"
+	"freshet/origin/internal/reconciler"
 	"freshet/origin/sse"
 )
 
@@ -78,6 +79,9 @@ func (p *pull) read(ctx, connection context.Context, opening *opening) error {
 		}
 		p.queue.Done()
 		maxBytes = nextBatchBytes(bytes, time.Since(began))
+		if _, err := p.republishResent(ctx); err != nil {
+			return err
+		}
 
 		// A gap alone says nothing of what follows it.
 		if p.reader.backlog != nil && !p.reader.isBehind && p.losses.open.len() > 0 {
@@ -114,7 +118,8 @@ func (p *pull) gather(ctx context.Context, maxBytes int, until time.Time) (bytes
 		}
 		bytes += size
 		isHeard = isHeard || r.received > 0
-		if bytes >= maxBytes || p.batch.events >= maxBatchEvents || time.Now().After(until) {
+		isFull := bytes >= maxBytes || p.batch.events >= maxBatchEvents || time.Now().After(until)
+		if isFull || p.repair.holdsPlace() && p.bases.merging { // patches wait for the response's values
 			break
 		}
 	}
@@ -167,6 +172,8 @@ func (p *pull) awaitRead(ctx, connection context.Context) {
 	switch {
 	case p.keys != nil:
 		p.awaitReadWithKeys(ctx, connection)
+	case p.repair.isPending(), p.resent.isPending():
+		p.awaitReadAndFollowUp(ctx, connection)
 	case len(p.losses.repeats.owed) > 0:
 		p.awaitReadInCall(ctx, connection)
 	default:
@@ -182,4 +189,33 @@ func (p *pull) awaitRead(ctx, connection context.Context) {
 func (p *pull) awaitReadInCall(ctx, connection context.Context) {
 	r, q := p.reader, p.queue
 	p.call(ctx, func(*caller) { r.fill(connection, q) })
+}
+
+// awaitReadAndFollowUp mends what gaps have left while it waits. A failure ends the connection.
+func (p *pull) awaitReadAndFollowUp(ctx, connection context.Context) {
+	done := make(chan struct{})
+	go func(r reader, q *queue.Queue[read]) {
+		defer close(done)
+		r.fill(connection, q)
+	}(p.reader, p.queue)
+	defer func() { <-done }()
+	for {
+		repairAt, repairErr := p.followRepair(ctx)
+		resentAt, resentErr := p.republishResent(ctx)
+		if err := cmp.Or(repairErr, resentErr); err != nil {
+			p.disconnect(err)
+			return
+		}
+		var due <-chan time.Time
+		if at := reconciler.Earliest(repairAt, resentAt, p.repeatGapsIfDue(ctx)); !at.IsZero() {
+			due = time.After(time.Until(at))
+		}
+		select {
+		case <-done:
+			return
+		case <-due:
+		case result := <-p.repair.running():
+			p.takeResult(result)
+		}
+	}
 }

@@ -49,7 +49,7 @@ func put(q *queue.Queue[read], r read) {
 
 // startReading gives the connection its queue, and reads ahead if the Reader allows it. stop discards what
 // is left, and returns when the Reader is no longer in use.
-func (p *pull) startReading(connection context.Context, disconnect context.CancelCauseFunc) (stop func()) {
+func (p *pull) startReading(connection context.Context) (stop func()) {
 	q := queue.New[read](&p.source.budget, p.noteLate)
 	p.queue = q
 	p.lag.connected(q)
@@ -62,7 +62,7 @@ func (p *pull) startReading(connection context.Context, disconnect context.Cance
 	}
 	return func() {
 		if p.reader.ahead != nil {
-			disconnect(nil)
+			p.disconnect(nil)
 			<-done
 		}
 		p.lag.disconnected()

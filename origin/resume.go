@@ -76,7 +76,7 @@ func (p *pull) reportReconnect(ctx context.Context, loss continuity.Loss) error 
 		p.bases.gap("")
 	}
 	err := p.reportLoss(ctx, p.topic, p.holeHere(gapReason(loss)))
-	p.own.allMarked = err == nil
+	p.own.allMarked = err == nil && !p.repair.holdsPlace()
 	return err
 }
 

@@ -105,6 +105,11 @@ type Source struct {
 	Skip []string
 	// Snapshot is the type of the events that replace all before them. It needs a Store.
 	Snapshot string
+	// SnapshotURL responds with the whole state of a stream's topics. Run requests it if those are empty or
+	// partial, and after each gap, like a Transform's fetch. It needs a Store, and a Mapper or a Transform that gives keys.
+	SnapshotURL string
+	// SnapshotMapper takes the place of Mapper for that response; can be nil.
+	SnapshotMapper Mapper
 	// EventTime reads the time of each item, for EventDelay. It changes no event; can be nil.
 	EventTime EventTime
 	// SharedKeys says that another feed writes keys of the same form to the same topics. A poll or a
@@ -366,6 +371,9 @@ func (s *Source) check() error {
 		}
 	case len(s.names)+len(s.prefixes) == 0:
 		return errors.New("topic, prefix or template is missing: set one of them")
+	}
+	if err := s.checkSnapshotURL(); err != nil {
+		return fmt.Errorf("snapshot_url: %w", err)
 	}
 	if s.Prefix != "" && !sse.ValidTopic(s.Prefix+"x") {
 		return fmt.Errorf("prefix %q cannot begin a topic", s.Prefix)

@@ -85,6 +85,17 @@ func (p *pull) currentState(ctx context.Context, topic string) (State, error) {
 	return states[0], nil
 }
 
+// currentStates asks each topic's owner, so it includes this pull's gaps too.
+func (p *pull) currentStates(ctx context.Context, topics []string) ([]State, error) {
+	replica := p.source.optional.replica
+	if replica == nil || len(topics) == 0 {
+		return p.states(ctx, topics)
+	}
+	return p.statesFrom(ctx, topics, func(ctx context.Context, topic, _ string) (State, error) {
+		return replica.CurrentState(ctx, topic, "")
+	})
+}
+
 func (p *pull) statesFrom(ctx context.Context, topics []string, read func(context.Context, string, string) (State, error)) ([]State, error) {
 	states, errs := make([]State, len(topics)), make([]error, len(topics))
 	concurrently(len(topics), func(i int) {

@@ -44,7 +44,7 @@ func (r *Relay) Summaries(prefix, after string, limit int) []Summary {
 func (t *topic) summary() Summary {
 	s := Summary{Log: t.name, Owned: t.role == owner, Rule: t.rule.Match, Ended: t.log.ended != 0}
 	if ring := t.log.ring; ring != nil {
-		s.Events, s.Keys, s.Bytes, s.Partial = ring.Len(), ring.Keys(), ring.Bytes(), ring.Partial()
+		s.Events, s.Keys, s.Bytes, s.Partial = ring.Len(), ring.Keys(), ring.Bytes(), ring.Partial() || ring.Outdated(nil)
 		last := ring.Last(1)
 		if event, _, ok := ring.Step(&last); ok {
 			s.LastEvent = event.Commit

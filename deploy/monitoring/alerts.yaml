@@ -210,7 +210,7 @@ groups:
           runbook: runbook.md#freshetstateloseskeys
 
       - alert: FreshetTopicsPartial
-        expr: max by (job) (freshet_relay_partial_topics) > 0
+        expr: max by (job) (freshet_relay_marked_topics > 0 or freshet_relay_partial_topics > 0)
         for: 30m
         labels: {severity: warning}
         annotations:

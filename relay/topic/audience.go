@@ -28,6 +28,8 @@ type audience struct {
 	wokenIn uint16     // its revision
 	present int32      // number of subscribers, including those whose stream has not begun
 
+	leftAt uint32 // guarded by mu: when the last subscriber left, in Unix seconds
+
 	filtered    atomic.Int32 // readers with a key filter; not guarded, and here to save padding
 	wakePending atomic.Bool  // see wakeAfter
 }

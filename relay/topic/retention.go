@@ -68,11 +68,28 @@ func (s *Set) usage() ringbuf.Usage {
 	return ringbuf.Usage{Bytes: s.trimmer.bytes, Evictions: s.metrics.trims.Load()}
 }
 
+// countMarked returns how many topics are partial for any reason, and have had a viewer lately.
+func (s *Set) countMarked() (n float64) {
+	const lately = 5 * time.Minute
+	s.each(func(t *topic) {
+		t.audience.mu.Lock()
+		isWatched := t.audience.present > 0 || time.Since(time.Unix(int64(t.audience.leftAt), 0)) < lately
+		t.audience.mu.Unlock()
+		if ring := t.ring(); isWatched && (ring.Partial() || ring.Outdated(nil)) {
+			n++
+		}
+	})
+	return n
+}
+
 func (s *Set) registerStateMetrics() {
 	register := promauto.With(s.config.Metrics)
 	register.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "freshet_relay_partial_topics", Help: "Topics whose state has lost keys.",
 	}, func() float64 { return float64(s.usage().Partial) })
+	register.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "freshet_relay_marked_topics", Help: "Topics that are partial for any reason, and have had a viewer here in the last five minutes.",
+	}, s.countMarked)
 	register.NewCounterFunc(prometheus.CounterOpts{
 		Name: "freshet_relay_expired_keys_total", Help: "Keys that this relay, as their topic's owner, has removed for key_ttl.",
 	}, func() float64 { return float64(s.usage().Expired) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"sync"
+	"time"
 )
 
 // An Upstream pulls topics from their origins while they have subscribers. It gives the events to Config.Logs, which
@@ -145,7 +146,7 @@ func (t *topic) leave() {
 	defer a.mu.Unlock()
 	a.present--
 	if t.openOrClose(); a.present == 0 {
-		a.fanouts, a.paces = nil, nil
+		a.fanouts, a.paces, a.leftAt = nil, nil, uint32(time.Now().Unix())
 		a.leaveSilence()
 	}
 }

@@ -235,6 +235,8 @@ type Feed struct {
 	Login        Login         `key:"login"`
 	Demand       Demand        `key:"demand"`
 
+	SnapshotURL     string        `key:"snapshot_url"`     // responds with the whole state of a stream's topics
+	SnapshotEach    string        `key:"snapshot_each"`    // in place of each, for that response
 	EventTime       string        `key:"event_time"`       // {path} to the time that the origin gave an item; only for monitoring
 	UnmappedTimeout time.Duration `key:"unmapped_timeout"` // 0 = unmappable messages never make a stream count as down
 }

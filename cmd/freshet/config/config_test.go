@@ -84,6 +84,9 @@ func TestReferenceFeedsExample(t *testing.T) {
 	transformed.URL, transformed.Topic = []string{"wss://provider.example/tickers?token={login.token}"}, "tickers"
 	transformed.Login = Login{"https://provider.example/session", "POST", map[string]string{"X-Api-Key": "secret"}, "scope=tickers", new(true)}
 	transformed.Transform = "{key: .id, data: .}"
+	board := defaultFeed()
+	board.URL, board.Topic, board.EventKey = []string{"https://origin.example/changes"}, "board", "{match}"
+	board.SnapshotURL, board.SnapshotEach = "https://origin.example/current", "matches"
 	demanded := defaultFeed()
 	demanded.URL, demanded.Topic, demanded.EventKey = []string{"wss://provider.example/us"}, "quotes/us", "{symbol}"
 	demanded.Demand = Demand{"{subscribe: .}", "{unsubscribe: .}", "^[A-Z.]{1,8}$", []string{"SPY"}, (&Demand{}).Limit(), []string{"10.0.0.0/8"}, 0, 0}
@@ -93,7 +96,7 @@ func TestReferenceFeedsExample(t *testing.T) {
 	polled.URL, polled.Poll, polled.Topic = []string{"https://provider.example/live"}, 15*time.Second, "matches/live"
 	redis.URL, redis.Prefix = []string{"redis://redis.example:6379/0?stream=orders"}, "orders/"
 	first.HasRetry = true
-	if diff := cmp.Diff([]Feed{first, second, third, fourth, socket, transformed, demanded, funds, polled, redis}, got.Feeds); diff != "" {
+	if diff := cmp.Diff([]Feed{first, second, third, fourth, socket, transformed, board, demanded, funds, polled, redis}, got.Feeds); diff != "" {
 		t.Errorf("the example's feeds, and that of a feed's defaults (-want +got):\n%s", diff)
 	}
 }

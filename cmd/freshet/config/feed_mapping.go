@@ -94,6 +94,7 @@ func (l *loader) checkProvider(path string, f *Feed) {
 	l.checkSend(path+".send", f.Send)
 	l.checkTransform(path, f)
 	l.checkLogin(path, f)
+	l.checkSnapshotURL(path, f)
 	within(l, path+".max_message", f.MaxMessage, 64, 64<<20)
 	if n := len(f.AllTopics()); n > maxFeedTopics {
 		l.complain(path+".topic", fmt.Sprintf("lists %d topics, the limit is %d", n, maxFeedTopics))

@@ -295,6 +295,11 @@ feeds: []
 #      reuse: true                      # share a response that has expires_in, or any in a poll; false: never
 #    topic: tickers
 #    transform: '{key: .id, data: .}'   # a jq program, in place of each, event_key and event; takes topic, prefix or both
+#  - url: https://origin.example/changes
+#    topic: board
+#    event_key: "{match}"
+#    snapshot_url: https://origin.example/current # all current values; requested at the start and after each gap
+#    snapshot_each: matches             # the path to that response's items; unset: each
 #  - url: wss://provider.example/us
 #    topic: quotes/us
 #    event_key: "{symbol}"

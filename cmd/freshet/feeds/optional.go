@@ -7,6 +7,7 @@ import (
 	"freshet/cmd/freshet/internal/keyplan"
 	"freshet/origin"
 	"freshet/origin/sse"
+	"freshet/ringbuf"
 )
 
 // A Source works without its optional methods (origin/optional.go), so a renamed one would turn a
@@ -23,6 +24,7 @@ var (
 		origin.Store
 		CurrentState(ctx context.Context, topic, after string) (origin.State, error)
 		AppendDoubtful(ctx context.Context, topic string, events []sse.Event, keys []string) (int, string, error)
+		AppendGap(ctx context.Context, gap ringbuf.Gap, completes bool) error
 		KeyTTL(topic string) time.Duration
 	} = store{}
 

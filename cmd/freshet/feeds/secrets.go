@@ -29,7 +29,7 @@ type secrets struct {
 func secretsOf(c config.Feed, environ []string) (s secrets) {
 	s.credentials = []string{c.Password, c.Token}
 	var sent []string
-	for _, address := range append(slices.Clone(c.URL), c.Template, c.Login.URL) {
+	for _, address := range append(slices.Clone(c.URL), c.Template, c.Login.URL, c.SnapshotURL) {
 		u, err := url.Parse(address)
 		if err != nil {
 			continue

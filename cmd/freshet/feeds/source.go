@@ -67,7 +67,7 @@ func newSource(c config.Feed, log *slog.Logger) (*origin.Source, origin.History,
 // setMapping says how the source's messages become events.
 func setMapping(source *origin.Source, c config.Feed) (err error) {
 	source.Skip, source.Snapshot, source.UnmappedTimeout = c.Skip, c.Snapshot, c.UnmappedTimeout
-	source.EventTimeout = c.EventTimeout
+	source.EventTimeout, source.SnapshotURL = c.EventTimeout, c.SnapshotURL
 	source.MaxEvent, source.MaxMessage = int(c.MaxEvent), int(c.MaxMessage)
 	if len(c.Fail) > 0 {
 		source.Fail, err = mapping.Fail(c.Fail)
@@ -83,8 +83,14 @@ func setMapping(source *origin.Source, c config.Feed) (err error) {
 	if c.MapsTopics() {
 		source.Topic, m.Topics = "", c.AllTopics()
 	}
-	source.Mapper, err = mapping.New(m)
-	return err
+	if source.Mapper, err = mapping.New(m); err != nil || c.SnapshotEach == "" {
+		return err
+	}
+	m.Each = c.SnapshotEach
+	if source.SnapshotMapper, err = mapping.New(m); err != nil {
+		return fmt.Errorf("snapshot_%w", err) // only each differs
+	}
+	return nil
 }
 
 func setTransform(source *origin.Source, c config.Feed) error {

@@ -159,6 +159,17 @@ func (s store) AppendDoubtful(ctx context.Context, topic string, events []sse.Ev
 	}).Append(ctx, topic, events)
 }
 
+// AppendGap is an optional method of origin.Store. The Intake checks the topic, and counts the gap.
+func (s store) AppendGap(ctx context.Context, gap ringbuf.Gap, completes bool) error {
+	return s.relay.Intake(func(ctx context.Context, topic string, entries []ringbuf.Entry, _ bool) (string, error) {
+		entries[0].Body = gap.Body()
+		if completes {
+			entries[0].Body = ringbuf.MarkComplete(entries[0].Body, 0)
+		}
+		return s.commit(ctx, topic, entries, true)
+	}).Gap(ctx, gap.Topic, gap.LastEventID, gap.OldestID)
+}
+
 // Restate implements origin.Store.
 func (s store) Restate(ctx context.Context, topic string, events []sse.Event, r origin.Restatement) (int, string, error) {
 	return s.relay.Intake(func(ctx context.Context, topic string, entries []ringbuf.Entry, gap bool) (string, error) {

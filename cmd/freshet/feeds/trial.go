@@ -89,6 +89,7 @@ func (t *Trial) Run(ctx context.Context) error {
 			return err
 		}
 		source.Open, source.Login, source.Retry, source.MaxRetry = nil, nil, time.Nanosecond, time.Nanosecond
+		source.SnapshotURL = ""
 	}
 
 	running, stop := context.WithCancelCause(ctx)

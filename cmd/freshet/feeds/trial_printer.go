@@ -54,7 +54,7 @@ func (p *printer) Restate(_ context.Context, topic string, events []sse.Event, r
 	feed := &p.trial.Feed
 	for _, e := range events {
 		delete(state.outdated, e.Key)
-		if delete(state.fresh, e.Key); !e.Remove && (feed.Poll > 0 || feed.Snapshot+feed.Transform+feed.Updates != "") {
+		if delete(state.fresh, e.Key); !e.Remove && (feed.Poll > 0 || feed.Snapshot+feed.SnapshotURL+feed.Transform+feed.Updates != "") {
 			state.fresh[e.Key] = e.Clone()
 		}
 		e.ID, e.Topic = "", topic

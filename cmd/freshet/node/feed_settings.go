@@ -27,6 +27,7 @@ func feedSettings(c *config.Config) uint64 {
 		feed.HasRetry = false // earlier releases lack it
 		feed.URL = comparableURLs(feed.URL)
 		feed.Template = withoutUserinfo(feed.Template)
+		feed.SnapshotURL = withoutUserinfo(feed.SnapshotURL)
 		feed.Login.URL = withoutUserinfo(feed.Login.URL)
 		lines = append(lines, "feed "+describeSet(reflect.ValueOf(feed)))
 	}

@@ -114,7 +114,7 @@ func (n *Node) mirroredTopics(q catalog.Query) []catalog.Topic {
 	for _, t := range n.mirror.Topics(q.Prefix, q.After, q.Limit+1) {
 		row := catalog.Topic{
 			Topic: t.Name, Events: t.Ring.Len(), Keys: t.Ring.Keys(), Bytes: t.Ring.Bytes(),
-			Viewers: n.relay.SubscribersOf(t.Name), Partial: t.Ring.Partial(), Ended: t.Ended,
+			Viewers: n.relay.SubscribersOf(t.Name), Partial: t.Ring.Partial() || t.Ring.Outdated(nil), Ended: t.Ended,
 		}
 		if e, ok := t.Ring.At(t.Ring.Head()); ok {
 			row.Age = new(float64(max(0, time.Since(e.Commit).Milliseconds())) / 1000)

@@ -10,7 +10,7 @@
 //	NoID               the request had no id, and the feed has had a connection before
 //	ResumedElsewhere   the response names another id than the request
 //	FellBack           the first new event has a decimal id below the cursor
-//	Skipped            the ids count, and some are missing after the cursor
+//	Skipped            the ids count, some are missing after the cursor, and the response has not confirmed it
 //	Refused            the origin refuses the id, and serves requests without it
 //	Restart            the id was made by a relay, and the origin has not confirmed it
 //

@@ -163,7 +163,7 @@ func (m *Machine) Message(id string, seen Recognition, waited time.Duration) (lo
 	case n.value == cursor.value+1:
 		l.isProven = l.isProven || m.numbering == counting
 		m.numbering.learn(cursor, n)
-	case m.numbering == counting && seen != Repeat:
+	case m.numbering == counting && seen != Repeat && !l.isProven:
 		loss, missing = Skipped, n.value-cursor.value-1
 	}
 	if n.value != cursor.value+1 {

@@ -217,7 +217,7 @@ func (h *state) setPolled(now, came time.Time) {
 }
 
 func (h *state) connected(now time.Time) {
-	h.link = link{opened: now}
+	h.link = link{opened: now, isLate: h.link.isLate}
 	if h.Poll > 0 { // it works when its response is committed
 		return
 	}

@@ -66,11 +66,12 @@ func (f *Feed) Start(topic string) origin.Interpreter {
 // An interpreter runs a feed's program for the messages of one connection.
 type interpreter struct {
 	Runner
-	feed      *Feed
-	feedTopic string // "" = the feed has only a prefix
-	memory    memory
-	sends     *rate.Limiter
-	fetch     func(link string) ([]byte, error) // nil = the feed cannot fetch
+	feed        *Feed
+	feedTopic   string // "" = the feed has only a prefix
+	memory      memory
+	sends       *rate.Limiter
+	fetch       func(link string) ([]byte, error) // nil = the feed cannot fetch
+	snapshotURL any                               // a string; nil = the messages are the stream's
 
 	// For the current message.
 	snapshot bool
@@ -84,6 +85,9 @@ type interpreter struct {
 // SetFetch gives the interpreter the means to obey {fetch: URL}.
 func (in *interpreter) SetFetch(fetch func(link string) ([]byte, error)) { in.fetch = fetch }
 
+// SetSnapshotURL gives the only message a $url.
+func (in *interpreter) SetSnapshotURL(url string) { in.snapshotURL = url }
+
 // A skippedFetch is the error of a fetch without which the message still takes effect.
 type skippedFetch interface {
 	error
@@ -96,6 +100,7 @@ func (in *interpreter) Memory() map[string]any { return in.memory.members }
 // A Source works without these methods, so a renamed one would turn a feature off unnoticed.
 var _ interface {
 	SetFetch(fetch func(link string) ([]byte, error))
+	SetSnapshotURL(url string)
 	Memory() map[string]any
 } = (*interpreter)(nil)
 
@@ -117,7 +122,7 @@ func (in *interpreter) Interpret(dst []origin.Output, m sse.Event, cursor string
 		variables[0], variables[3] = event, url
 		return in.run(data, event, variables[:], in.output, in.remember)
 	}
-	err := run(m.Data, m.Type, nil)
+	err := run(m.Data, m.Type, in.snapshotURL)
 	for fetched := 0; err == nil && len(in.pages)+len(in.fetches) > fetched; {
 		var body []byte
 		if len(in.pages) > 0 {
@@ -181,7 +186,7 @@ func (in *interpreter) snapshots(outputs []origin.Output) (snapshots []origin.Ou
 	if len(snapshots) > 0 || !dropped {
 		add(in.Topic)
 	}
-	if len(snapshots) == 0 && !dropped && in.polled { // a poll's snapshot is about all its topics
+	if len(snapshots) == 0 && !dropped && (in.polled || in.snapshotURL != nil) { // a poll's snapshot is about all its topics
 		return []origin.Output{{Kind: origin.OutputSnapshot}}
 	}
 	return snapshots
@@ -275,6 +280,8 @@ func (in *interpreter) command(name string, value any, fields map[string]any) (k
 // queueFetch takes a URL to request when the current run has ended.
 func (in *interpreter) queueFetch(link string) error {
 	switch {
+	case in.snapshotURL != nil:
+		return errors.New("fetch is not for the response of snapshot_url")
 	case in.fetch == nil:
 		return errors.New("fetch is for HTTP and WebSocket feeds only")
 	case len(link) > maxFetchURL:

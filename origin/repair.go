@@ -1,0 +1,398 @@
+package origin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"freshet/origin/sse"
+)
+
+// With Source.SnapshotURL, a pull repairs the state of its topics at its start and after each loss:
+//
+//	loss ─▶ request ─┬─ a response within repairWait ─▶ a gap that outdates no value ─┐
+//	                 └─ none so far ──────────────────▶ an ordinary gap ─▶ a response ┴─▶ commit the differences
+//
+// and repeats the request once, since a cache may have answered. The stream goes on meanwhile, and wins: a response
+// changes no key that the stream has set or removed since the loss.
+//
+// Between a gap that outdates no value and the differences, old values have no mark. So the pull saves no place
+// meanwhile, and a successor finds the loss again.
+//
+// This file has the order of those steps. repair_request.go gets a response, and repair_apply.go commits it.
+
+const (
+	repairWait = 2 * time.Second // how long the stream waits for a response
+	// recheckAfter is the time until the repeated request. Many servers end a stream after 30 s, and the
+	// request after that gap must not have to wait for its turn.
+	recheckAfter = 32 * time.Second
+)
+
+// A repair is what a pull knows about the losses that a response is to mend. It is nil without a SnapshotURL.
+type repair struct {
+	requests
+
+	lost     topicSet  // the topics that the next response applies to
+	lostAt   time.Time // a response must be newer
+	streamed streamedKeys
+	response *response // it counts, and is not committed yet; nil = none
+
+	stage      repairStage
+	round      uint64 // of the last gap that outdated no value
+	isApplying bool
+
+	hasStarted bool            // the pull has looked at its topics
+	partial    []string        // those that were partial then, until the first response
+	blank      map[string]bool // the topics that were marked for want of a first response; nil = none is wanted
+	gapped     map[string]bool // topics without an event since a gap that outdated no value
+}
+
+type repairStage int
+
+const (
+	repaired   repairStage = iota
+	deciding               // the loss has no gap yet
+	unmarked               // its gap has outdated no value, and the differences are not committed
+	marked                 // viewers see the loss until a response is committed
+	rechecking             // one is committed, and another is due
+)
+
+// A topicSet has some topics of a feed, or all.
+type topicSet struct {
+	isAll bool
+	names map[string]bool
+}
+
+// add takes "" for all.
+func (s *topicSet) add(topic string) {
+	switch {
+	case topic == "" || len(s.names) == maxNamed:
+		*s = topicSet{isAll: true}
+	case s.names == nil:
+		s.names = map[string]bool{topic: true}
+	default:
+		s.names[topic] = true
+	}
+}
+
+func (s *topicSet) has(topic string) bool { return s.isAll || s.names[topic] }
+
+func (s *Source) newRepair() *repair {
+	if s.SnapshotURL == "" {
+		return nil
+	}
+	return &repair{gapped: map[string]bool{}}
+}
+
+func (r *repair) isPending() bool { return r != nil && r.stage != repaired }
+
+// holdsPlace reports whether the pull must not save its place.
+func (r *repair) holdsPlace() bool { return r != nil && r.stage == unmarked }
+
+// noteLoss asks for a response that is newer than a time. topic is "" for all.
+func (r *repair) noteLoss(topic string, at time.Time) {
+	r.lost.add(topic)
+	r.streamed.forget(topic)
+	r.lostAt = later(r.lostAt, at)
+	if r.response != nil && r.response.madeAt.Before(r.lostAt) {
+		r.response = nil
+	}
+	r.requests.want(r.lostAt)
+}
+
+// noteGap is called for each ordinary gap. One that a response causes itself, another would cause again.
+func (r *repair) noteGap(topic string, at time.Time) {
+	if r == nil || r.isApplying {
+		return
+	}
+	r.noteLoss(topic, at)
+	isOnlyTopic := len(r.lost.names) == 1 && !r.lost.isAll
+	if r.stage != unmarked || topic == "" || isOnlyTopic {
+		r.stage = marked
+	}
+}
+
+// lossTime returns a time by which the loss had happened that the current message shows.
+func (p *pull) lossTime() time.Time {
+	if !p.hasEvents && p.arrived.Sub(p.openedAt) < backlogPause {
+		return p.openedAt
+	}
+	return p.arrived
+}
+
+// repairLoss waits for a response. If that comes in time, it commits a gap that outdates no value.
+func (p *pull) repairLoss(ctx context.Context, topic string, h hole) (isRepaired bool, err error) {
+	r := p.repair
+	if r == nil || r.isApplying || r.stage == marked || p.source.optional.gaps == nil {
+		return false, nil
+	}
+	topic = cmp.Or(topic, p.topic)
+	hasGap := r.stage == unmarked && r.round == p.losses.round && r.lost.has(topic)
+	r.noteLoss(topic, p.lossTime())
+	if r.stage != unmarked {
+		r.stage = deciding
+	}
+	if !p.awaitResponse(ctx) {
+		return false, nil
+	}
+	r.stage, r.round = unmarked, p.losses.round
+	if hasGap {
+		return true, nil
+	}
+	topics, err := p.topicsToTell(ctx, topic)
+	if err != nil {
+		return true, err
+	}
+	h.effect = outdatesNone
+	return true, p.gapIn(ctx, topics, h)
+}
+
+// topicsToTell returns the topics that get a gap which outdates no value. Like an ordinary one, it keeps no
+// topic alive that nobody reads.
+func (p *pull) topicsToTell(ctx context.Context, topic string) ([]string, error) {
+	if topic != "" {
+		return []string{topic}, nil
+	}
+	topics, err := p.topicsWithReaders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	written, err := p.writtenTopics(ctx)
+	for _, topic := range written {
+		if !p.repair.gapped[topic] {
+			topics = append(topics, topic)
+		}
+	}
+	return topics, err
+}
+
+// noteTold is called when a topic has got a gap that is not an ordinary one.
+func (r *repair) noteTold(topic string) {
+	if len(r.gapped) == maxNamed {
+		clear(r.gapped) // at worst, a topic gets a second gap
+	}
+	r.gapped[topic] = true
+}
+
+// writtenTopics returns the feed's topics below its prefixes, except those that end with an ordinary gap.
+func (p *pull) writtenTopics(ctx context.Context) (topics []string, err error) {
+	index := p.source.Index
+	if index == nil {
+		return p.storedTopics(ctx, false), nil
+	}
+	for _, prefix := range p.source.prefixes {
+		listed, err := index.Ungapped(ctx, prefix)
+		if err != nil {
+			return nil, fmt.Errorf("list the topics for a gap: %w", err)
+		}
+		topics = append(topics, listed...)
+	}
+	return topics, nil
+}
+
+// startRepair is called before each connection. The first time, it asks for a response if the topics are
+// empty or partial, and marks those that have never had an event.
+func (p *pull) startRepair(ctx context.Context) error {
+	r := p.repair
+	if r == nil || r.hasStarted {
+		return nil
+	}
+	topics := p.storedTopics(ctx, false)
+	states, err := p.currentStates(ctx, topics)
+	if err != nil {
+		return err
+	}
+	hasValues := false
+	var blank []string
+	r.partial = nil
+	for i, state := range states {
+		hasValues = hasValues || len(state.values()) > 0
+		if state.Partial || state.Outdated > 0 {
+			r.partial = append(r.partial, topics[i])
+		} else if isEmpty(state) {
+			blank = append(blank, topics[i])
+		}
+	}
+	if !p.losses.begun && !hasValues {
+		r.blank = map[string]bool{}
+		if blank, err = p.topicsWithReaders(ctx); err != nil {
+			return err
+		}
+	}
+	if err := p.markBlank(ctx, blank); err != nil {
+		return err
+	}
+	if !p.losses.begun || !hasValues || len(r.partial)+len(blank) > 0 {
+		r.noteGap("", time.Now())
+	}
+	r.hasStarted = true
+	return nil
+}
+
+func isEmpty(state State) bool {
+	for range state.Log {
+		return false
+	}
+	return len(state.Events) == 0
+}
+
+// markBlank makes topics partial that lack the keys of a first response. A shared topic would stay so.
+func (p *pull) markBlank(ctx context.Context, topics []string) error {
+	r := p.repair
+	var toMark []string
+	for _, topic := range topics {
+		if p.source.optional.gaps != nil && !r.blank[topic] && !p.shares(ctx, topic) {
+			toMark = append(toMark, topic)
+		}
+	}
+	if err := p.gapIn(ctx, toMark, hole{effect: lacksKeys}); err != nil {
+		return err
+	}
+	for _, topic := range topics {
+		if r.blank != nil && len(r.blank) < maxNamed {
+			r.blank[topic] = true
+		}
+	}
+	return nil
+}
+
+// markBlankGroups is markBlank for the topics that the stream is about to begin.
+func (p *pull) markBlankGroups(ctx context.Context, groups []group) error {
+	r := p.repair
+	if r == nil || r.blank == nil || r.isApplying || r.response != nil {
+		return nil
+	}
+	topics := make([]string, len(groups))
+	for i := range groups {
+		topics[i] = groups[i].topic
+	}
+	return p.markBlank(ctx, topics)
+}
+
+// awaitFirstResponse is called when a connection has opened. It lets a new pull's patches find their values.
+func (p *pull) awaitFirstResponse(ctx context.Context) {
+	if r := p.repair; r.isPending() && r.requests.beganAt.IsZero() {
+		r.lostAt = later(r.lostAt, p.openedAt)
+		p.awaitResponse(ctx)
+	}
+}
+
+// followRepair does what is due between two batches. It returns when to call it again, unless a request
+// ends first; zero = never.
+func (p *pull) followRepair(ctx context.Context) (time.Time, error) {
+	r := p.repair
+	if !r.isPending() {
+		return time.Time{}, nil
+	}
+	select {
+	case result := <-r.requests.results:
+		p.takeResult(result)
+	default:
+	}
+	if r.response != nil && !p.precedesResponse() {
+		if err := p.applyResponse(ctx); err != nil {
+			return time.Time{}, err
+		}
+	}
+	if r.stage == deciding || r.stage == unmarked && r.response == nil { // a commit has failed, or a later loss has outdated the response
+		if err := p.markLost(ctx); err != nil {
+			return time.Time{}, err
+		}
+	}
+	return p.requestIfDue(ctx), nil
+}
+
+// precedesResponse reports whether the queue has messages to commit before the response. They would take
+// its values a step back. Patches follow it, since they need its values.
+func (p *pull) precedesResponse() bool {
+	next, hasNext := p.queue.Peek()
+	return hasNext && next.err == nil && !next.arrived.After(p.repair.response.arrived) && !p.bases.merging
+}
+
+// markLost follows a gap that has outdated no value with an ordinary one.
+func (p *pull) markLost(ctx context.Context) error {
+	r := p.repair
+	topics := []string{""}
+	if !r.lost.isAll {
+		topics = topics[:0]
+		for topic := range r.lost.names {
+			topics = append(topics, topic)
+		}
+	}
+	for _, topic := range topics {
+		if err := p.outdate(ctx, topic, p.holeHere(gapRestart)); err != nil {
+			return err
+		}
+	}
+	r.stage = marked
+	p.save()
+	return nil
+}
+
+// streamedKeys has the keys that the stream has set or removed since a loss, hashed.
+type streamedKeys struct {
+	topics map[string]*streamedTopic
+	count  int
+}
+
+type streamedTopic struct {
+	keys       map[uint64]bool // true = its patch was withheld
+	isRestated bool            // the stream has had a snapshot, which says that there are no other keys
+}
+
+// forget takes "" for all topics.
+func (s *streamedKeys) forget(topic string) {
+	if topic == "" {
+		*s = streamedKeys{}
+	} else if t := s.topics[topic]; t != nil {
+		s.count -= len(t.keys)
+		delete(s.topics, topic)
+	}
+}
+
+func (s *streamedKeys) of(topic string) *streamedTopic {
+	if s.topics == nil {
+		s.topics = map[string]*streamedTopic{}
+	}
+	if s.topics[topic] == nil {
+		s.topics[topic] = &streamedTopic{keys: map[uint64]bool{}}
+	}
+	return s.topics[topic]
+}
+
+// noteStreamed is called with each event of the stream that is committed or withheld.
+func (r *repair) noteStreamed(topic string, e *sse.Event, isWithheld bool) {
+	if !r.isPending() || r.isApplying || !r.lost.has(topic) {
+		return
+	}
+	if r.streamed.count >= maxOwnKeys { // a response that is newer than all of them will do
+		r.streamed.forget("")
+		r.noteLoss(topic, time.Now())
+	}
+	t := r.streamed.of(topic)
+	r.streamed.count -= len(t.keys)
+	t.keys[hashKey(e.Key)] = isWithheld
+	r.streamed.count += len(t.keys)
+}
+
+// noteWithheld is called before a patch is withheld. Its key must be marked, and stay so.
+func (p *pull) noteWithheld(ctx context.Context, topic string, patch *sse.Event) error {
+	if p.repair.holdsPlace() {
+		if err := p.markLost(ctx); err != nil {
+			return err
+		}
+	}
+	p.repair.noteStreamed(topic, patch, true)
+	return nil
+}
+
+// noteSnapshots is called with the outputs of a message that has a snapshot.
+func (p *pull) noteSnapshots(outputs []Output) {
+	for i := range outputs {
+		topic := p.address(&outputs[i].Event)
+		if r := p.repair; r.isPending() && outputs[i].Kind == OutputSnapshot && r.lost.has(topic) {
+			r.streamed.of(topic).isRestated = true
+		}
+	}
+}

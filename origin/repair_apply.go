@@ -1,0 +1,184 @@
+package origin
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"freshet/origin/sse"
+)
+
+// applyResponse commits what differs between the response and the lost topics, as for a poll. The batch must be empty.
+func (p *pull) applyResponse(ctx context.Context) (err error) {
+	r := p.repair
+	response := r.response
+	r.response, r.isApplying = nil, true
+	defer func() {
+		r.isApplying, p.batch, p.polls = false, batch{}, polls{}
+		if err != nil {
+			r.requests.want(r.lostAt)
+		}
+	}()
+	items, losses := p.itemsByTopic(ctx, response.outputs)
+	topics := slices.Sorted(maps.Keys(items))
+	states, err := p.currentStates(ctx, topics)
+	if err != nil {
+		return err
+	}
+	p.polls = polls{restated: map[string]time.Time{}}
+	isWhole := true
+	var emptied []string // partial topics that have no key, and no event to say that they are complete
+	for i, topic := range topics {
+		isComplete, err := p.reconcileLost(ctx, topic, items[topic], states[i])
+		if err != nil {
+			return err
+		}
+		isWhole = isWhole && isComplete
+		if states[i].Partial && isComplete && len(items[topic]) == 0 && !p.batch.has(topic) && !p.shares(ctx, topic) {
+			emptied = append(emptied, topic)
+		}
+	}
+	p.batch.refreshes = true
+	if err := p.flush(ctx); err != nil {
+		return err
+	}
+	if err := p.gapIn(ctx, emptied, hole{effect: completes}); err != nil {
+		return err
+	}
+	for i := range losses { // last, or the other items would make the state look complete
+		if err := p.lose(ctx, &losses[i].Event, losses[i].Err); err != nil {
+			return err
+		}
+	}
+	if err := p.publishWithheld(ctx); err != nil {
+		return err
+	}
+	p.batch.refreshes = true
+	if err := p.flush(ctx); err != nil {
+		return err
+	}
+	p.finishResponse(isWhole)
+	return nil
+}
+
+// finishResponse plans the next request. Unless the response has made the state whole, there is always one.
+func (p *pull) finishResponse(isWhole bool) {
+	r := p.repair
+	r.partial, r.blank = nil, nil
+	if r.stage == rechecking && isWhole {
+		r.stage, r.dueAt = repaired, time.Time{}
+		r.lost, r.streamed = topicSet{}, streamedKeys{}
+		return
+	}
+	r.stage, r.dueAt = rechecking, r.beganAt.Add(recheckAfter)
+	p.save()
+}
+
+// itemsByTopic returns a response's items for each lost topic, also for those that it omits, and its lost items.
+func (p *pull) itemsByTopic(ctx context.Context, outputs []Output) (items map[string][]sse.Event, losses []Output) {
+	r := p.repair
+	items = map[string][]sse.Event{}
+	for _, topic := range slices.Concat(p.storedTopics(ctx, true), r.partial, slices.Collect(maps.Keys(r.blank))) {
+		if r.lost.has(topic) {
+			items[topic] = nil
+		}
+	}
+	for i := range outputs {
+		o := &outputs[i]
+		topic := p.address(&o.Event)
+		switch kind := p.vet(o); {
+		case kind == OutputIgnored:
+			p.drop(reasonOf(o.Err), o.Err)
+		case kind == OutputLost && (topic == "" || r.lost.has(topic)):
+			losses = append(losses, *o)
+		case kind != OutputItem || o.Event.Remove:
+		case topic == "":
+			p.drop(droppedAddress, foreignTopic(o.Event.Topic))
+		case p.source.skips(o.Event):
+			p.drop(droppedSkipped, skipped(o.Event).Err)
+		case r.lost.has(topic):
+			items[topic] = append(items[topic], o.Event)
+		}
+	}
+	return items, losses
+}
+
+// reconcileLost adds one topic's differences to the batch. isComplete is false if the state has lost keys, and
+// cannot be restated because a key's patch was withheld.
+func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State) (isComplete bool, err error) {
+	list, state, withheld := p.repair.streamed.of(topic).prevail(items, state)
+	for i := range list {
+		p.claim(topic, &list[i])
+	}
+	scope := pollScope{shared: p.source.SharedKeys && p.shares(ctx, topic)}
+	if scope.shared {
+		gapped, err := p.markUnknown(ctx, topic, state)
+		if err != nil {
+			return false, err
+		}
+		if gapped {
+			state.Outdated = len(state.Events)
+		}
+	}
+	isComplete = !state.Partial || len(withheld) == 0
+	state.Partial = state.Partial && isComplete
+	p.reconcileKeys(topic, list, state.withoutOutdated(list), scope)
+	p.bases.load(topic, list, withheld)
+	return isComplete, nil
+}
+
+// prevail returns the values that a topic is to have: the stream's where it has given one, and otherwise a
+// response's items. Keys whose patch was withheld are in neither result, but in the third.
+func (t *streamedTopic) prevail(items []sse.Event, state State) (list []sse.Event, _ State, withheld map[uint64]bool) {
+	withheld = map[uint64]bool{}
+	for key, isWithheld := range t.keys {
+		if isWithheld {
+			withheld[key] = true
+		}
+	}
+	if len(withheld) > 0 {
+		isWithheld := func(e sse.Event) bool { return withheld[hashKey(e.Key)] }
+		outdated := slices.DeleteFunc(slices.Clone(state.Events[:state.Outdated]), isWithheld)
+		newer := slices.DeleteFunc(slices.Clone(state.Events[state.Outdated:]), isWithheld)
+		state.Events, state.Outdated = append(outdated, newer...), len(outdated)
+	}
+	held, current := state.values(), State{Events: state.Events[state.Outdated:]}.values()
+	isStreamed := func(key string) bool {
+		_, hasKey := t.keys[hashKey(key)]
+		_, isHeld := held[key]
+		_, isCurrent := current[key]
+		// A value that is still outdated shows that the topic's owner has dropped the stream's event as a repeat.
+		return (hasKey || t.isRestated) && (isCurrent || !isHeld)
+	}
+	for _, e := range items {
+		old, isCurrent := current[e.Key]
+		switch {
+		case isStreamed(e.Key):
+		case isCurrent && e.Type == "" && bytes.Equal(e.Data, old.Data): // a response has no types of its own
+			list = append(list, sse.Event{Type: old.Type, Key: e.Key, Data: e.Data})
+		default:
+			list = append(list, sse.Event{Type: e.Type, Key: e.Key, Data: e.Data})
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(current)) {
+		if e := current[key]; key != "" && isStreamed(key) {
+			list = append(list, sse.Event{Type: e.Type, Key: key, Data: e.Data})
+		}
+	}
+	return list, state, withheld
+}
+
+// load makes a topic's values the bases of its patches. The withheld keys stay outdated.
+func (b *bases) load(topic string, values []sse.Event, withheld map[uint64]bool) {
+	if !b.active {
+		return
+	}
+	t, listed := b.table(topic), maps.Clone(withheld)
+	for _, e := range values {
+		b.set(t, e.Key, base{Data: e.Data})
+		listed[hashKey(e.Key)] = true
+	}
+	b.restate(topic, listed)
+}

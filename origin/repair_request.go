@@ -1,0 +1,262 @@
+package origin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"freshet/origin/sse"
+)
+
+// The least time between the starts of two requests for the SnapshotURL, and the longest after failures.
+const (
+	requestInterval    = 5 * time.Second
+	maxRequestInterval = 30 * time.Second
+)
+
+var errOldResponse = errors.New("by its Age, the response is older than the gap")
+
+// requests says when the next request for the SnapshotURL begins. One runs at a time, on a goroutine of its own.
+type requests struct {
+	beganAt   time.Time // of the last; zero = there was none
+	dueAt     time.Time // of the next; zero = none is wanted
+	heldUntil time.Time // by Retry-After
+	failures  int       // in a row
+
+	results chan response // of the one that runs; nil = none does
+	cancel  context.CancelFunc
+}
+
+// A response is the result of one request.
+type response struct {
+	request Request
+	err     error
+	outputs []Output  // items, and what was dropped
+	madeAt  time.Time // the earliest time at which the origin can have made it
+	arrived time.Time
+}
+
+// want asks for a request that begins after a time, as soon as that is allowed.
+func (q *requests) want(after time.Time) {
+	if q.results != nil && q.beganAt.Before(after) {
+		q.cancel()
+	}
+	q.failures, q.dueAt = 0, later(after, q.beganAt.Add(requestInterval))
+}
+
+// running returns the channel for the result of the request that runs, or nil.
+func (r *repair) running() <-chan response {
+	if r == nil {
+		return nil
+	}
+	return r.results
+}
+
+// stop is called when the pull ends.
+func (r *repair) stop() {
+	if r != nil && r.results != nil {
+		r.cancel()
+		<-r.results
+	}
+}
+
+// awaitResponse reports whether there is a response that counts within repairWait. It does not wait in vain.
+func (p *pull) awaitResponse(ctx context.Context) bool {
+	r := p.repair
+	until := time.Now().Add(repairWait)
+	for r.response == nil {
+		wakeAt := p.requestIfDue(ctx)
+		if r.results == nil && (wakeAt.IsZero() || wakeAt.After(until)) || !time.Now().Before(until) {
+			return false
+		}
+		select {
+		case result := <-r.results:
+			p.takeResult(result)
+		case <-time.After(time.Until(cmp.Or(wakeAt, until))):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// requestIfDue begins a request. If one is wanted later, it returns when. A WebSocket's stream is open only
+// after its last step.
+func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
+	r, s := p.repair, p.source
+	if r.dueAt.IsZero() || r.results != nil || r.response != nil || p.reader.hasSteps {
+		return time.Time{}
+	}
+	now := time.Now()
+	dueAt = later(later(r.dueAt, r.heldUntil), now.Add(s.Throttle.left(p.caller.url)))
+	if dueAt.After(now) {
+		return dueAt
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	results := make(chan response, 1)
+	r.beganAt, r.results, r.cancel = now, results, cancel
+
+	// The login belongs to this goroutine.
+	var request Request
+	target, own, err := s.fetchTarget(p.fetches.base, p.urls, s.SnapshotURL)
+	if err == nil {
+		request, err = p.caller.fetchRequest(ctx, target, own)
+	}
+	if err != nil {
+		results <- response{err: err}
+		return time.Time{}
+	}
+	client := s.clients.acquire()
+	request.Client = client.Client
+	request.Header.Set("Cache-Control", "no-cache")
+	if request.Header.Get("Accept") == "text/event-stream" {
+		request.Header.Del("Accept")
+	}
+	go func() {
+		result := s.loadSnapshot(ctx, request)
+		s.clients.release(client, false)
+		results <- result
+	}()
+	return time.Time{}
+}
+
+// takeResult ends the request that runs.
+func (p *pull) takeResult(result response) {
+	r := p.repair
+	r.cancel()
+	r.results = nil
+	var asked interface{ RetryAfter() time.Duration }
+	if errors.As(result.err, &asked) {
+		r.heldUntil = time.Now().Add(asked.RetryAfter())
+	}
+	if result.err == nil && result.madeAt.Before(r.lostAt) {
+		result.err = errOldResponse
+	}
+	switch {
+	case r.beganAt.Before(r.lostAt): // want has planned the next
+	case result.err == nil:
+		r.response, r.failures = &result, 0
+	case r.failures == 0 && result.request.retries(result.err): // the login had expired
+		r.failures, r.dueAt = 1, time.Now()
+	default:
+		r.dueAt = r.beganAt.Add(min(requestInterval<<min(r.failures, 8), maxRequestInterval))
+		r.failures++
+		p.noteFailedRequest(result.err)
+	}
+}
+
+func (p *pull) noteFailedRequest(err error) {
+	s := p.source
+	err = &sideError{"snapshot_url", err}
+	if s.Dropped != nil {
+		s.Dropped(err)
+	}
+	if s.mayExplain("snapshot failed", "", explainEvery) {
+		p.log.Warn("snapshot not loaded", "error", s.Describe(err))
+	}
+}
+
+// loadSnapshot makes a request, and interprets its response. It does not use the pull.
+func (s *Source) loadSnapshot(ctx context.Context, r Request) response {
+	began := time.Now()
+	body, header, err := downloadInTime(ctx, r, s.MaxMessage)
+	result := response{request: r, err: err, arrived: time.Now(), madeAt: began.Add(-ageOf(header))}
+	switch {
+	case err != nil:
+	case len(body) > s.MaxMessage:
+		result.err = fmt.Errorf("the response is larger than max_message (%d bytes)", s.MaxMessage)
+	default:
+		result.outputs, result.err = s.interpretSnapshot(trimBody(body))
+	}
+	return result
+}
+
+// ageOf returns the Age of a response (RFC 9111, section 5.1), or 0.
+func ageOf(h http.Header) time.Duration {
+	seconds, _ := strconv.ParseUint(h.Get("Age"), 10, 31) // a larger one gives the largest
+	return time.Duration(seconds) * time.Second
+}
+
+// interpretSnapshot returns the outputs of a response. One that says nothing certain about the state is an error.
+func (s *Source) interpretSnapshot(body []byte) (outputs []Output, err error) {
+	if err := s.failure(body); err != nil {
+		return nil, err
+	}
+	isList := true // so that no item means no key
+	if s.Transform == nil {
+		outputs, err = s.mapSnapshot(body)
+	} else {
+		outputs, err = s.transformSnapshot(body)
+		isList = false
+	}
+	if err != nil {
+		return nil, err
+	}
+	unusable := errors.New("the transform has no item; for an empty state, output {snapshot: true}")
+	hasItems := false
+	for i := range outputs {
+		switch o := &outputs[i]; {
+		case o.Kind == OutputFail:
+			return nil, o.Err
+		case o.Kind == OutputSnapshot:
+			isList = true
+		case o.Kind == OutputItem && o.Event.Key == "":
+			*o = Output{Kind: OutputIgnored, Err: errors.New("an item of the snapshot has no key")}
+		case o.Kind == OutputItem:
+			hasItems = true
+		}
+	}
+	for _, o := range outputs {
+		if o.Err != nil {
+			isList, unusable = false, fmt.Errorf("no item could be mapped: %w", o.Err)
+		}
+	}
+	if !hasItems && !isList {
+		return nil, unusable
+	}
+	return outputs, nil
+}
+
+func (s *Source) mapSnapshot(body []byte) (outputs []Output, err error) {
+	events, err := cmp.Or(s.SnapshotMapper, s.Mapper).Map(nil, sse.Event{Data: body}, func(why error) {
+		outputs = appendDropped(outputs, why)
+	})
+	for _, e := range events {
+		outputs = append(outputs, Output{Event: e})
+	}
+	return outputs, err
+}
+
+// transformSnapshot uses an Interpreter of its own, since the connection's may be in the middle of a message.
+func (s *Source) transformSnapshot(body []byte) ([]Output, error) {
+	interpreter := s.Transform.Start(s.Topic)
+	if snapshots, ok := interpreter.(snapshotInterpreter); ok {
+		snapshots.SetSnapshotURL(s.SnapshotURL)
+	}
+	outputs, err := interpreter.Interpret(nil, sse.Event{Data: body}, "", nil)
+	if err != nil {
+		return nil, &transformError{err}
+	}
+	return outputs, nil
+}
+
+func (s *Source) checkSnapshotURL() error {
+	switch {
+	case s.SnapshotURL == "":
+		return nil
+	case s.Store == nil || !s.maps():
+		return errors.New("it needs a Store, and a Mapper or a Transform")
+	case s.can.Poll > 0 || s.Template != "" || s.KeyPlan != nil || s.Updates == UpdatesMerge || len(s.URLs) == 0:
+		return errors.New("it is for a stream with URLs, and without a KeyPlan or UpdatesMerge")
+	}
+	for _, base := range s.URLs {
+		if _, _, err := s.fetchTarget(base, s.URLs, s.SnapshotURL); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,239 @@
+package origin
+
+import (
+	"context"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"time"
+
+	"freshet/origin/internal/continuity"
+	"freshet/origin/sse"
+)
+
+// An origin that cannot replay often sends all its values again, with the ids that they had. They are repeats, but
+// after a gap they also say that those values still hold. This file alone decides what is published again for that:
+//
+//	a key's value   if the state has just that value, and it is outdated
+//	a snapshot      always, with the repeats that follow it in its topic
+//
+// It does not matter whether the pull or the topic's owner drops the repeat, or whether it came just before the gap.
+
+const (
+	resendTime     = 5 * time.Second        // after a gap, while the topic's owner may be dropping repeats
+	resentInterval = 500 * time.Millisecond // between two reads of the state
+)
+
+// resent is what the origin has sent on this connection that may clear the marks of a gap.
+type resent struct {
+	hasContinued bool // with a new id, or after another kind of gap. So nothing is kept until the next gap
+
+	gapped   topicSet  // the topics whose last gap is one that it may clear
+	gappedAt time.Time // zero = there is none
+	sentAt   time.Time // of the newest value or message below
+
+	values    map[string]map[uint64]uint64 // by topic and hashKey, the digest of the last value
+	count     int                          // of values
+	unchecked map[string]bool              // the topics with values that were not compared with the state
+	checkAt   time.Time
+
+	messages [][]Output      // before a gap: those from the first snapshot on
+	bytes    int             // of messages
+	renewed  map[string]bool // after a gap: the topics in which a snapshot and its repeats are published again
+}
+
+// isResendable reports whether the origin may send its values again after a gap with this reason. If data was
+// dropped, or has been skipped in a replay, an old value proves nothing.
+func (reason gapReason) isResendable() bool {
+	switch reason {
+	case gapOrigin, gapNoID, gapReason(continuity.Refused), gapReason(continuity.FellBack):
+		return true
+	}
+	return false
+}
+
+// mayPrecedeGap reports whether the connection has resumed, and has brought no new id so far.
+func (p *pull) mayPrecedeGap() bool {
+	return !p.resent.hasContinued && p.resumedFrom != "" && p.resent.gappedAt.IsZero() && p.source.Store != nil
+}
+
+// noteResentValue is called for each event, when it is known whether the pull drops it as a repeat.
+func (p *pull) noteResentValue(topic string, e *sse.Event, isRepeat bool) {
+	r, s := &p.resent, p.source
+	isNew := e.ID != "" && !isRepeat && !p.inEcho
+	if isNew && p.mayPrecedeGap() {
+		*r = resent{hasContinued: true}
+	}
+	if r.gappedAt.IsZero() && !p.mayPrecedeGap() {
+		return
+	}
+	isValue := e.Key != "" && !e.Remove && !p.bases.merging && (s.Snapshot == "" || s.Updates != "")
+	mayBeDropped := isRepeat || e.ID != "" && p.arrived.Sub(r.gappedAt) < resendTime
+	if !isValue || r.count >= maxNamed || !r.gappedAt.IsZero() && !mayBeDropped {
+		return
+	}
+	if r.values == nil {
+		r.values, r.unchecked = map[string]map[uint64]uint64{}, map[string]bool{}
+	}
+	if r.values[topic] == nil {
+		r.values[topic] = map[uint64]uint64{}
+	}
+	r.count -= len(r.values[topic])
+	r.values[topic][hashKey(e.Key)] = valueDigest(e)
+	r.count += len(r.values[topic])
+	r.unchecked[topic], r.sentAt = true, p.arrived
+}
+
+func valueDigest(e *sse.Event) uint64 { return maphash.String(digestSeed, e.Type) ^ digestOf(e.Data) }
+
+// noteResentSnapshot is called with the outputs of each message, before they take effect.
+func (p *pull) noteResentSnapshot(ctx context.Context, outputs []Output) {
+	r := &p.resent
+	if !r.gappedAt.IsZero() {
+		p.renewSnapshots(ctx, outputs)
+		return
+	}
+	if !p.mayPrecedeGap() {
+		return
+	}
+	has := func(kind OutputKind) bool {
+		return slices.ContainsFunc(outputs, func(o Output) bool { return o.Kind == kind })
+	}
+	if has(OutputGap) && has(OutputSnapshot) { // it replaces all before it
+		r.messages, r.bytes = nil, 0
+		return
+	}
+	if r.bytes > p.source.MaxMessage || r.messages == nil && !has(OutputSnapshot) {
+		return
+	}
+	var kept []Output
+	for _, o := range outputs {
+		if o.Kind == OutputSnapshot || o.Kind == OutputItem && !o.Event.Control() {
+			o.Event, o.Event.ID = o.Event.Clone(), ""
+			kept = append(kept, o)
+			r.bytes += overhead + len(o.Event.Data)
+		}
+	}
+	if len(kept) > 0 {
+		r.messages, r.sentAt = append(r.messages, kept), p.arrived
+	}
+	if r.bytes > p.source.MaxMessage {
+		r.messages = nil
+	}
+}
+
+// renewSnapshots takes the ids from a repeated snapshot, and from the repeats that follow it, so that nobody drops them.
+func (p *pull) renewSnapshots(ctx context.Context, outputs []Output) {
+	r := &p.resent
+	var restated map[string]bool
+	for i := range outputs {
+		o := &outputs[i]
+		if o.Kind != OutputSnapshot && restated == nil && len(r.renewed) == 0 {
+			continue
+		}
+		topic := p.address(&o.Event)
+		switch {
+		case o.Kind == OutputSnapshot && r.gapped.has(topic) && p.arrived.Sub(r.gappedAt) < resendTime:
+			if restated == nil {
+				restated = map[string]bool{}
+			}
+			restated[topic] = true
+		case o.Event.ID == "" || !restated[topic] && !r.renewed[topic]:
+		case p.recognize(ctx, outputs[i:i+1], true) != continuity.New:
+			o.Event.ID = ""
+			r.renew(topic)
+		case !restated[topic]:
+			delete(r.renewed, topic)
+		}
+	}
+}
+
+func (r *resent) renew(topic string) {
+	if r.renewed == nil {
+		r.renewed = map[string]bool{}
+	}
+	r.renewed[topic] = true
+}
+
+// noteResendableGap is called when a loss has its gap. topic is "" for all.
+func (p *pull) noteResendableGap(ctx context.Context, topic string, reason gapReason) error {
+	r := &p.resent
+	if !reason.isResendable() || p.source.Store == nil {
+		*r = resent{hasContinued: true}
+		return nil
+	}
+	// Ids show only later that they have begun again. The origin's own gap is about the time at which it comes.
+	if reason == gapOrigin && p.arrived.Sub(r.sentAt) >= backlogPause || !r.gappedAt.IsZero() {
+		*r = resent{gapped: r.gapped}
+	}
+	messages := r.messages
+	r.gapped.add(topic)
+	r.gappedAt, r.messages = p.arrived, nil
+	for _, outputs := range messages {
+		outputs = slices.DeleteFunc(outputs, func(o Output) bool { return !r.gapped.has(p.address(&o.Event)) })
+		for _, o := range outputs {
+			if o.Kind == OutputSnapshot {
+				r.renew(p.address(&o.Event))
+			}
+		}
+		outputs = slices.DeleteFunc(outputs, func(o Output) bool { return !r.renewed[p.address(&o.Event)] })
+		if err := p.applyAsEcho(ctx, outputs); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// applyAsEcho applies outputs that are no sign of the origin's life.
+func (p *pull) applyAsEcho(ctx context.Context, outputs []Output) error {
+	defer func(inEcho, restating bool) { p.inEcho, p.restating = inEcho, restating }(p.inEcho, p.restating)
+	p.inEcho = true
+	return p.apply(ctx, outputs)
+}
+
+// isPending reports whether republishResent has anything to do.
+func (r *resent) isPending() bool { return len(r.unchecked) > 0 && !r.gappedAt.IsZero() }
+
+// republishResent commits the outdated values that the origin has sent again. The batch must be empty. It returns
+// when to call it again; zero = never.
+func (p *pull) republishResent(ctx context.Context) (time.Time, error) {
+	r := &p.resent
+	if !r.isPending() {
+		return time.Time{}, nil
+	}
+	if time.Now().Before(r.checkAt) {
+		return r.checkAt, nil
+	}
+	topics := slices.DeleteFunc(slices.Sorted(maps.Keys(r.unchecked)), func(topic string) bool { return !r.gapped.has(topic) })
+	states, err := p.currentStates(ctx, topics)
+	if err != nil {
+		return time.Time{}, err
+	}
+	var republished []string
+	for i, topic := range topics {
+		state := states[i]
+		current := State{Events: state.Events[state.Outdated:]}.values()
+		outdated := State{Events: state.Events[:state.Outdated]}.values()
+		for _, key := range slices.Sorted(maps.Keys(outdated)) {
+			e := outdated[key]
+			_, isReplaced := current[key]
+			if digest, isResent := r.values[topic][hashKey(key)]; isResent && !isReplaced && digest == valueDigest(&e) {
+				p.add(topic, sse.Event{Type: e.Type, Key: key, Data: e.Data})
+			}
+		}
+		if p.batch.has(topic) {
+			republished = append(republished, topic)
+		}
+	}
+	r.values, r.count, r.unchecked = nil, 0, nil
+	r.checkAt = time.Now().Add(resentInterval)
+	p.batch.refreshes = true
+	err = p.flush(ctx)
+	p.batch = batch{}
+	for _, topic := range republished { // these events have ended the owner's search for repeats
+		if sink := p.source.optional.repeats; sink != nil && p.arrived.Sub(r.gappedAt) < resendTime {
+			sink.ExpectRepeats(topic)
+		}
+	}
+	return time.Time{}, err
+}
