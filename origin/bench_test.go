@@ -165,7 +165,7 @@ func BenchmarkSource(b *testing.B) {
 		}
 		p.reader = readerOf(body)
 		stop := p.startReading(b.Context())
-		if err := p.read(b.Context(), b.Context(), nil); err != io.EOF || sink.n != n {
+		if err := p.read(b.Context(), b.Context(), nil, false); err != io.EOF || sink.n != n {
 			b.Fatal(err, sink.n)
 		}
 		stop()

@@ -23,6 +23,8 @@ type batch struct {
 	newest time.Time // the latest EventTime of its items; zero = none has one
 	place  string    // the id to resume from when all are committed
 
+	largestGroup int // bytes
+
 	refreshes bool // its events only repeat values, so they do not show that the origin is alive
 	hasNews   bool // not all of its events are echoes or revived keys
 }
@@ -30,6 +32,7 @@ type batch struct {
 type group struct {
 	topic    string
 	events   []sse.Event
+	bytes    int // at least minEventBytes for each event
 	restates Restatement
 	doubts   map[string]bool // the keys whose newest event is a doubtful value
 }
@@ -65,6 +68,8 @@ func (p *pull) add(topic string, e sse.Event) {
 	b.events++
 	b.hasNews = b.hasNews || !p.inEcho
 	b.groups[i].events = append(b.groups[i].events, e)
+	b.groups[i].bytes += max(len(e.Data), minEventBytes)
+	b.largestGroup = max(b.largestGroup, b.groups[i].bytes)
 	delete(b.groups[i].doubts, e.Key)
 }
 

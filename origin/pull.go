@@ -257,7 +257,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	if _, isHTTP := p.source.transport.(HTTPStream); isHTTP {
 		p.health.Awaited(awaited)
 	}
-	err = p.read(ctx, connection, opening)
+	err = p.read(ctx, connection, opening, resume != "" && p.source.can.Resume)
 	stopReading()
 	if isInterrupted := opening.finish(err, p.wasCutShort); isInterrupted {
 		p.wasCutShort, p.everOpen = true, wasOpen

@@ -37,23 +37,15 @@ type Reader interface {
 	Close()
 }
 
-// Limits of a batch, which is what the pull commits together. It has at least one read.
-const (
-	// A batch is as large as the last commit's speed would carry in batchCommitTime, within these limits. So
-	// a commit over a slow link ends before the cluster gives it up, and the connection is read meanwhile.
-	batchCommitTime = 2 * time.Second
-	minBatchBytes   = 512 << 10
-	maxBatchBytes   = queue.MaxBytes / 2
-
-	maxBatchEvents = 1 << 15                // a topic's owner recognizes the repeats of several such batches
-	maxBatchTime   = 250 * time.Millisecond // for a mapping or a transform, while viewers get nothing
-)
+// A replay comes at once, so its lag grows with the connection's age. It is over when the lag is this much less.
+const replayLagDivisor = 4
 
 // read delivers the messages of a connection until it ends. Commits run under ctx, so that the end
 // of the connection leaves none in doubt.
-func (p *pull) read(ctx, connection context.Context, opening *opening) error {
+func (p *pull) read(ctx, connection context.Context, opening *opening, isReplaying bool) error {
 	p.followReader() // a log knows its place before the first message
-	for maxBytes := minBatchBytes; ; {
+	var replayBegan time.Time
+	for limit := p.source.newBatchLimit(); ; {
 		// Wait for the origin, unless it has sent more during the last commit.
 		idleFrom := time.Now()
 		p.awaitRead(ctx, connection)
@@ -67,18 +59,22 @@ func (p *pull) read(ctx, connection context.Context, opening *opening) error {
 			return context.Cause(ctx)
 		}
 		opening.noteReceived()
-		p.health.Received()
+		p.health.Received(isReplaying)
 
 		// Turn what is waiting into one batch, and commit that.
-		bytes, isHeard, err := p.gather(ctx, maxBytes, began.Add(maxBatchTime))
+		bytes, isHeard, err := p.gather(ctx, &limit, began.Add(maxBatchTime))
 		if err != nil {
 			return err
 		}
+		gathered, hasEvents := time.Now(), p.batch.events > 0
 		if err := p.flush(ctx); err != nil {
 			return err
 		}
 		p.queue.Done()
-		maxBytes = nextBatchBytes(bytes, time.Since(began))
+		if hasEvents {
+			replayBegan = cmp.Or(replayBegan, began)
+			limit.follow(bytes, time.Since(gathered))
+		}
 		if _, err := p.republishResent(ctx); err != nil {
 			return err
 		}
@@ -91,22 +87,20 @@ func (p *pull) read(ctx, connection context.Context, opening *opening) error {
 		}
 		next, hasNext := p.queue.Peek()
 		isBusy := hasNext && next.err == nil
-		p.health.Handled(health.Batch{Arrived: p.arrived, IsHeard: isHeard, HasNext: isBusy, CatchUp: p.fetches.catchUpTime()})
+		owesReplay := isReplaying && p.queue.Lag() > time.Since(cmp.Or(replayBegan, began))/replayLagDivisor
+		isReplaying = owesReplay || isReplaying && !hasEvents
+		p.health.Handled(health.Batch{
+			Arrived: p.arrived, IsHeard: isHeard, HasNext: isBusy, IsReplaying: owesReplay, CatchUp: p.fetches.catchUpTime(),
+		})
 		if !isBusy || !opening.includes(next.arrived) {
 			opening.noteCommitted(p.reader.isInMessage)
 		}
 	}
 }
 
-// nextBatchBytes returns the limit of a batch, after one of so many bytes has taken that long.
-func nextBatchBytes(bytes int, took time.Duration) int {
-	carried := float64(bytes) * batchCommitTime.Seconds() / max(took, time.Microsecond).Seconds()
-	return int(min(max(carried, minBatchBytes), maxBatchBytes))
-}
-
 // gather adds the reads that are waiting to the batch, up to its limits or the end of the connection. It
 // returns their size in the queue, and whether the origin has sent anything in them.
-func (p *pull) gather(ctx context.Context, maxBytes int, until time.Time) (bytes int, isHeard bool, err error) {
+func (p *pull) gather(ctx context.Context, limit *batchLimit, until time.Time) (bytes int, isHeard bool, err error) {
 	for i := range p.queue.Waiting() {
 		if next, _ := p.queue.Peek(); next.err != nil {
 			break
@@ -118,7 +112,7 @@ func (p *pull) gather(ctx context.Context, maxBytes int, until time.Time) (bytes
 		}
 		bytes += size
 		isHeard = isHeard || r.received > 0
-		isFull := bytes >= maxBytes || p.batch.events >= maxBatchEvents || time.Now().After(until)
+		isFull := limit.isReached(&p.batch, bytes) || time.Now().After(until)
 		if isFull || p.repair.holdsPlace() && p.bases.merging { // patches wait for the response's values
 			break
 		}

@@ -77,6 +77,7 @@ func (r *reader) readAhead(connection context.Context, q *queue.Queue[read]) {
 		next := r.read(connection)
 		put(q, next)
 		if next.err != nil {
+			q.Interrupt()
 			return
 		}
 		var err error

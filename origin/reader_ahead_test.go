@@ -50,6 +50,7 @@ type lateSource struct {
 	sink timedSink
 
 	mu       sync.Mutex
+	isUp     bool
 	isLate   bool
 	episodes int
 }
@@ -63,7 +64,7 @@ func (s *lateSource) setUp(source *Source) {
 		if errors.Is(err, health.ErrLate) && !s.isLate {
 			s.episodes++
 		}
-		s.isLate = errors.Is(err, health.ErrLate)
+		s.isUp, s.isLate = err == nil, errors.Is(err, health.ErrLate)
 	}
 }
 
@@ -184,9 +185,9 @@ func TestStuckTopicsOfATemplateLeaveRoomForTheOthers(t *testing.T) {
 		}
 		s.sink.take(time.Second, 0)
 		defer follow(t, s.Source, "t", "").Leave()
-		o.WantRequest("").Open().Count(1, 1000)
+		o.WantRequest("").Open().Count(1, 250)
 		time.Sleep(2 * time.Second)
-		l.Want(t, counted(1, 1000)...)
+		l.Want(t, counted(1, 250)...)
 		if lag := s.TopicLag("t"); lag != 0 || s.Lag() < 9*time.Second {
 			t.Errorf("the topic lags by %v, and the feed by %v", lag, s.Lag())
 		}
@@ -283,18 +284,169 @@ func TestOnlyAReaderThatAllowsItIsReadAhead(t *testing.T) {
 }
 
 func TestBatchShrinksOnASlowLink(t *testing.T) {
+	var l batchLimit
 	for _, c := range []struct {
 		bytes int
 		took  time.Duration
 		want  int
 	}{
 		{300, 200 * time.Millisecond, minBatchBytes},
-		{1 << 20, 500 * time.Millisecond, 4 << 20},
-		{8 << 20, 4 * time.Second, 4 << 20},
-		{300, 0, maxBatchBytes},
+		{1 << 20, 250 * time.Millisecond, 4 << 20},
+		{8 << 20, 4 * time.Second, 2 << 20},
+		{64 << 10, 0, 512 << 10},
+		{2 << 20, 0, maxBatchBytes},
 	} {
-		if got := nextBatchBytes(c.bytes, c.took); got != c.want {
-			t.Errorf("after %d bytes in %v: %d, want %d", c.bytes, c.took, got, c.want)
+		if l.follow(c.bytes, c.took); l.bytes != c.want {
+			t.Errorf("after %d bytes in %v: %d, want %d", c.bytes, c.took, l.bytes, c.want)
 		}
 	}
+}
+
+func TestTopicGetsLargeBatchesOnlyWhileCommitsAreSlow(t *testing.T) {
+	l := new(Source).newBatchLimit()
+	for _, c := range []struct {
+		commit      time.Duration
+		times, want int
+	}{
+		{100 * time.Microsecond, 3, minTopicBytes},
+		{3 * time.Second, 1, 2 * minTopicBytes},
+		{100 * time.Millisecond, 7, 5 << 20},
+		{time.Millisecond, 1, minTopicBytes},
+	} {
+		for range c.times {
+			l.follow(1, c.commit)
+		}
+		if l.topicBytes != c.want {
+			t.Errorf("after %d commits of %v: %d, want %d", c.times, c.commit, l.topicBytes, c.want)
+		}
+	}
+}
+
+// produceNumbered is like produce, for events with ids and of any size.
+func (s *puppetStream) produceNumbered(began time.Time, from int, interval time.Duration, data string) {
+	go func() {
+		for n := from; sleep(s.request.Context(), time.Until(began.Add(time.Duration(n)*interval))) == nil; n++ {
+			if _, err := fmt.Fprintf(s.w, "id: %d\ndata: %s\n\n", n, data); err != nil {
+				return
+			}
+		}
+	}()
+}
+
+// Two batches of this feed fill half of the queue.
+func TestLargeFeedIsCurrentAgainAfterTheBound(t *testing.T) {
+	var s lateSource
+	story(t, func(t *testing.T, o *puppetOrigin, _ *ledger, _ *Source) {
+		s.sink.take(300*time.Millisecond, 0)
+		o.WantRequest("").Open().produce(5*time.Millisecond, 5000)
+		time.Sleep(10 * time.Second)
+		s.sink.take(2*time.Second, 0)
+		time.Sleep(400 * time.Millisecond)
+		s.sink.take(300*time.Millisecond, 0)
+		time.Sleep(14 * time.Second)
+		if s.mu.Lock(); s.isLate {
+			t.Error("it is late")
+		}
+		s.mu.Unlock()
+		if lag := s.Lag(); lag > 600*time.Millisecond {
+			t.Errorf("the lag is %v", lag)
+		}
+	}, s.setUp)
+}
+
+func TestTopicThatKeepsUpIsNotLateBesideStuckOnes(t *testing.T) {
+	for _, data := range []string{"x", largeData} {
+		var s lateSource
+		followStory(t, func(t *testing.T, o *puppetOrigin, _ *ledger, _ *Source) {
+			s.sink.take(time.Hour, 0)
+			for i := range 12 {
+				defer follow(t, s.Source, fmt.Sprint("stuck", i), "").Leave()
+				o.WantRequest("").Open().produce(time.Millisecond, 1000)
+				time.Sleep(time.Second)
+			}
+			s.sink.take(5*time.Millisecond, 0)
+			defer follow(t, s.Source, "t", "").Leave()
+			o.WantRequest("").Open().produceNumbered(time.Now(), 1, 200*time.Millisecond, data)
+			time.Sleep(20*time.Second + 100*time.Millisecond)
+			if lag := s.TopicLag("t"); lag > 200*time.Millisecond {
+				t.Errorf("with events of %d bytes it lags by %v", len(data), lag)
+			}
+		}, s.setUp)
+	}
+}
+
+func TestFeedStaysDownWhileTheOriginReplaysItsBacklog(t *testing.T) {
+	const interval = 100 * time.Millisecond
+	var s lateSource
+	story(t, func(t *testing.T, o *puppetOrigin, _ *ledger, _ *Source) {
+		s.sink.take(0, 2*interval)
+		began := time.Now()
+		r := o.WantRequest("").Open()
+		for n := 1; n <= 600; n++ {
+			time.Sleep(time.Until(began.Add(time.Duration(n) * interval)))
+			r.Event(fmt.Sprint(n), largeData)
+		}
+		r.End()
+		for s.sink.events.Load() < 600 {
+			time.Sleep(interval)
+		}
+		o.WantRequest("600").Open().produceNumbered(began, 601, interval, largeData)
+		for range 50 {
+			time.Sleep(200 * time.Millisecond)
+			if s.mu.Lock(); s.isUp {
+				t.Errorf("it is up, %v behind", time.Since(began)-time.Duration(s.sink.events.Load())*interval)
+			}
+			s.mu.Unlock()
+		}
+		s.sink.take(10*time.Millisecond, 0)
+		time.Sleep(10 * time.Second)
+		if s.mu.Lock(); !s.isUp {
+			t.Error("it is still down")
+		}
+		s.mu.Unlock()
+	}, s.setUp)
+}
+
+// A failingSink fails the first commit of one topic, and counts the events of the others.
+type failingSink struct {
+	*ledger
+	hasFailed atomic.Bool
+	events    atomic.Int64
+}
+
+func (s *failingSink) Append(ctx context.Context, topic string, events []sse.Event) (int, string, error) {
+	_ = sleep(ctx, 300*time.Millisecond)
+	if topic != "p/b" {
+		s.events.Add(int64(len(events)))
+	} else if !s.hasFailed.Swap(true) {
+		return 0, "", errors.New("no owner")
+	}
+	return len(events), events[len(events)-1].ID, nil
+}
+
+func TestBatchThatFailsInPartIsNotRepeated(t *testing.T) {
+	const total = 40000
+	var s failingSink
+	story(t, func(t *testing.T, o *puppetOrigin, _ *ledger, _ *Source) {
+		for range 2 {
+			r, after := <-o.requests, 0
+			fmt.Sscan(r.request.Header.Get("Last-Event-ID"), &after)
+			var text strings.Builder
+			for n := after + 1; n <= total; n++ {
+				topic := "a"
+				if n == total-1000 {
+					topic = "b"
+				}
+				fmt.Fprintf(&text, "topic: p/%s\nid: %d\ndata: x\n\n", topic, n)
+			}
+			r.Open().Send(text.String())
+		}
+		time.Sleep(20 * time.Second)
+		if got := s.events.Load(); got != total-1 {
+			t.Errorf("%d events are committed, want %d", got, total-1)
+		}
+	}, func(source *Source) {
+		s.ledger = source.Sink.(*ledger)
+		source.Topic, source.Prefix, source.Sink, source.Log = "", "p/", &s, nil
+	})
 }

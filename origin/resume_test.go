@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,10 +17,15 @@ func resumeStory(t *testing.T, from Place, tell func(t *testing.T, o *puppetOrig
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		o, l := newPuppetOrigin(t), newLedger()
+		var mu sync.Mutex
 		var places []Place
 		s := &Source{
 			URLs: []string{"http://origin.test/feed"}, Topic: "t", Sink: l, Log: l, Client: &http.Client{Transport: o},
-			Moved: func(p Place) { places = append(places, p) },
+			Moved: func(p Place) {
+				mu.Lock()
+				defer mu.Unlock()
+				places = append(places, p)
+			},
 		}
 		for _, c := range change {
 			c(s)
@@ -29,7 +35,9 @@ func resumeStory(t *testing.T, from Place, tell func(t *testing.T, o *puppetOrig
 		go func() { done <- s.Run(ctx, from) }()
 		tell(t, o, l, func() []Place {
 			synctest.Wait()
-			return places
+			mu.Lock()
+			defer mu.Unlock()
+			return slices.Clone(places)
 		})
 		cancel()
 		if err := <-done; err != nil {

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	ws "github.com/coder/websocket"
 	"github.com/quic-go/quic-go/http3"
@@ -229,4 +230,56 @@ func overRedis(query string) serve {
 func overNATS(t *testing.T, s *origin.Source, numbers <-chan int) {
 	address := listen(t, func(c net.Conn) { playNATS(t, c, numbers) })
 	s.Open = (&nats.Stream{URLs: []string{"nats://" + address + "/S"}}).Open
+}
+
+// A plainTransport hides its Readers' optional methods.
+type plainTransport struct{ origin.Transport }
+
+func (w plainTransport) Dial(ctx context.Context, r origin.Request) (origin.Reader, error) {
+	in, err := w.Transport.Dial(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return struct{ origin.Reader }{in}, nil
+}
+
+func TestWrappedWebSocketReturnsWhatHasComeMeanwhile(t *testing.T) {
+	const total = 2000
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c, err := ws.Accept(w, r, nil)
+		if err != nil {
+			return
+		}
+		defer c.CloseNow()
+		for i := range total {
+			_ = c.Write(r.Context(), ws.MessageText, fmt.Append(nil, i))
+		}
+		<-c.CloseRead(r.Context()).Done()
+	}))
+	defer server.Close()
+	request := origin.Request{URL: "ws" + server.URL[4:], Client: server.Client(), IdleTimeout: time.Hour, MaxMessage: 100}
+	r, err := plainTransport{&websocket.Transport{}}.Dial(t.Context(), request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	largest := 0
+	for n := 0; n < total; {
+		messages, err := r.Next(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range messages {
+			if string(m.Data) != fmt.Sprint(n) {
+				t.Fatalf("message %d is %q", n, m.Data)
+			}
+			n++
+		}
+		if largest = max(largest, len(messages)); largest == 1 {
+			time.Sleep(10 * time.Millisecond) // a commit
+		}
+	}
+	if largest == 1 || largest > 512 {
+		t.Errorf("at most %d messages came at once", largest)
+	}
 }

@@ -145,6 +145,24 @@ func (b *outbox) nextBatch(events int, lim Limits) (parts [][]Entry, more bool) 
 	return parts, false
 }
 
+// feedFillsWindow reports whether a feed has about half of what a log keeps on its way. Batches can arrive at
+// once, and more would lap subscribers. Unlike a publisher, the feed's origin cannot be told to pace itself.
+func (b *outbox) feedFillsWindow(lim Limits) bool {
+	count, size := 0, 0
+	for _, x := range b.flight {
+		for _, part := range x.parts {
+			if part[0].Feed.Name == "" {
+				continue
+			}
+			count += len(part)
+			for i := range part {
+				size += part[i].size()
+			}
+		}
+	}
+	return lim.Events > 0 && 8*count > 3*lim.Events || lim.Bytes > 0 && 8*size > 3*lim.Bytes
+}
+
 // resendAll has everything that is on its way sent again.
 func (b *outbox) resendAll() {
 	for i := range b.queue[:min(b.next+1, len(b.queue))] {
@@ -237,7 +255,7 @@ func (r *Relay) forward(t *topic) {
 		return
 	}
 	if n := len(b.flight); n > 0 {
-		if last := b.flight[n-1]; last.stopsHere {
+		if last := b.flight[n-1]; last.stopsHere || b.feedFillsWindow(t.rule.Limits) {
 			return
 		} else if r.now.Sub(last.sent) < batchInterval {
 			r.at(t, last.sent.Add(batchInterval))

@@ -16,7 +16,9 @@ import (
 
 // A subscription reads channels. It owns one goroutine until Close.
 type subscription struct {
-	*blocking.Reader
+	messages    *blocking.Reader
+	isReadAhead bool // a Reader that wraps this one may hide MayReadAhead
+
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
@@ -41,7 +43,7 @@ func subscribe(dialed, ctx context.Context, cancel context.CancelFunc, server *s
 	server.reads.quiet.Store(int64(server.checkInterval() - linkInterval))
 	var last redis.Message
 	s := &subscription{cancel: cancel}
-	s.Reader = blocking.NewReader(dialed, func() (sse.Event, error) {
+	s.messages = blocking.NewReader(dialed, func() (sse.Event, error) {
 		if err := receive(ctx, pubsub, &last); err != nil {
 			fail(err)
 			return sse.Event{}, context.Cause(ctx)
@@ -97,7 +99,17 @@ func topicOf(channel, prefix string) string {
 }
 
 // MayReadAhead is an optional method of origin.Reader.
-func (*subscription) MayReadAhead() bool { return true }
+func (s *subscription) MayReadAhead() bool {
+	s.isReadAhead = true
+	return true
+}
+
+func (s *subscription) Next(ctx context.Context) ([]sse.Event, error) {
+	if s.isReadAhead {
+		return s.messages.Next(ctx)
+	}
+	return s.messages.NextAll(ctx)
+}
 
 func (*subscription) Place() string { return "" }
 

@@ -35,6 +35,9 @@ type script struct {
 	held       []sse.Event // messages that Dial has taken
 	reply      []byte      // of the messages during a wait, the one most likely to say why it fails
 	complained bool
+
+	isOpen      bool // Dial has returned
+	isReadAhead bool // a Reader that wraps this one may hide MayReadAhead
 }
 
 func newScript(t *Transport, r origin.Request) (s script, err error) {
@@ -60,7 +63,10 @@ func (s *script) HasSteps() bool { return s.step < len(s.steps) }
 
 // MayReadAhead is false from an awaited message until the step after its wait, which must follow a
 // transform's reply.
-func (s *script) MayReadAhead() bool { return s.matched <= s.step }
+func (s *script) MayReadAhead() bool {
+	s.isReadAhead = true
+	return s.matched <= s.step
+}
 
 // start runs the first steps. Without a transform it also runs all waits, and holds their messages, so
 // that a refused login publishes nothing.
@@ -81,6 +87,7 @@ func (c *connection) start(ctx context.Context) error {
 
 // Next implements origin.Reader.
 func (c *connection) Next(ctx context.Context) (messages []sse.Event, err error) {
+	c.isOpen = true
 	if messages, c.held = c.held, nil; len(messages) > 0 {
 		return messages, nil
 	}
@@ -138,7 +145,11 @@ func (c *connection) advance(ctx context.Context) (messages []sse.Event, err err
 		ctx, cancel = context.WithDeadlineCause(ctx, c.deadline, errDue)
 		defer cancel()
 	}
-	messages, err = c.messages.Next(ctx)
+	next := c.messages.Next
+	if c.isOpen && !c.isReadAhead && !c.Waiting() {
+		next = c.messages.NextAll
+	}
+	messages, err = next(ctx)
 	switch {
 	case err == errDue:
 		return nil, nil

@@ -27,7 +27,8 @@ type quote struct {
 
 	at      time.Time
 	spoiled bool // it is sent in a form that cannot be published
-	backlog bool // it was made before the connection that brought it
+	backlog bool // it was made before each connection that brought it
+	wasLive bool
 }
 
 // A modelProvider has a log of quotes, and serves it in one of several ways, with faults.
@@ -142,7 +143,8 @@ func (p *modelProvider) read(ctx context.Context, c *modelConnection) (messages 
 		messages, c.lost = append(messages, sse.Event{Type: sse.TypeGap, Data: []byte("{}")}), false
 	}
 	for ; c.next < len(p.log) && !c.frozen; c.next++ {
-		p.log[c.next].backlog = p.log[c.next].at.Before(c.opened.Add(modelStep))
+		p.log[c.next].wasLive = p.log[c.next].wasLive || !p.log[c.next].at.Before(c.opened.Add(modelStep))
+		p.log[c.next].backlog = !p.log[c.next].wasLive
 		q, m := p.log[c.next], sse.Event{}
 		if q.spoiled {
 			q.Key = strings.Repeat("x", 300)

@@ -117,15 +117,18 @@ func (m *Monitor) Connected(disconnect context.CancelCauseFunc, whenUp func()) {
 	})
 }
 
-// Received is called when the work on a batch begins.
-func (m *Monitor) Received() { m.update(func(h *state, _ time.Time) { h.link.busy = true }) }
+// Received is called when the work on a batch begins. isReplaying says that it may belong to a replay.
+func (m *Monitor) Received(isReplaying bool) {
+	m.update(func(h *state, _ time.Time) { h.received(isReplaying) })
+}
 
 // A Batch describes messages that were committed together.
 type Batch struct {
-	Arrived time.Time     // when the last did
-	IsHeard bool          // the origin has sent anything, if only a heartbeat
-	HasNext bool          // more messages are waiting
-	CatchUp time.Duration // how long the connection must now be without a fetch to have no backlog
+	Arrived     time.Time     // when the last did
+	IsHeard     bool          // the origin has sent anything, if only a heartbeat
+	HasNext     bool          // more messages are waiting
+	IsReplaying bool          // they are the rest of a replay
+	CatchUp     time.Duration // how long the connection must now be without a fetch to have no backlog
 }
 
 // Handled is called when a batch is committed.

@@ -11,7 +11,8 @@
 //	the event timeout or the   an event. Both run across reconnects, the first also across pulls.
 //	  unmapped timeout expired   Comments, pings and skipped types are not unmappable messages
 //
-// Apart from all that, a pull is down while its queue is late; see [ErrLate].
+// Apart from all that, a pull is down while its queue is late; see [ErrLate]. And a connection that
+// resumes is not reported as up before it has committed its replay.
 //
 // A connection has lasted after five times the base of the backoff, but within SettleTime and
 // [LastingTime]. That resets the backoff, and so does a short response with [Progress]. The first wait is
@@ -153,6 +154,7 @@ type link struct {
 	// a whole timeout from that moment to bring an event, before it is replaced.
 	resumed time.Time
 
+	outage     error     // from before the connection. It is reported until the replay is committed
 	isLate     bool      // see ErrLate
 	behind     bool      // messages wait for fetches
 	caughtUpAt time.Time // when that ends, unless another fetch comes first
@@ -226,9 +228,18 @@ func (h *state) connected(now time.Time) {
 	}
 }
 
+func (h *state) received(isReplaying bool) {
+	if h.link.busy = true; isReplaying && h.link.outage == nil {
+		h.link.outage = h.down
+	}
+}
+
 // handled ends the work on some messages. A heartbeat ends a silence; a greeting does not.
 func (h *state) handled(now time.Time, b Batch) {
 	h.link.busy, h.link.handled = b.HasNext, now
+	if !b.IsReplaying && h.link.outage != nil {
+		h.link.outage, h.reported = nil, h.reported && h.down != nil
+	}
 	isHeartbeat := b.IsHeard && b.Arrived.Sub(h.link.opened) >= SettleTime
 	endsSilence := isHeartbeat && h.stall == originSilent && h.link.suspicion == nil
 	if h.Poll > 0 || endsSilence {
@@ -306,7 +317,7 @@ func (h *state) status() error {
 	if h.isSilent() && h.unmappable != nil {
 		return h.unmappable
 	}
-	return h.down
+	return cmp.Or(h.down, h.link.outage)
 }
 
 func (h *state) isSilent() bool { return h.starved != nil && errors.Is(h.down, h.starved) }
@@ -323,7 +334,7 @@ func (h *state) works(now time.Time) {
 		h.fail(h.starved) // the earlier failure is over
 	}
 	if h.starved == nil && h.unmappable == nil && !h.link.behind {
-		h.reported = h.reported && h.down == nil
+		h.reported = h.reported && (h.down == nil || h.link.outage != nil)
 		h.down, h.stall, h.link.worked = nil, noStall, true
 	}
 }

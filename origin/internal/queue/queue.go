@@ -21,6 +21,7 @@ import (
 const (
 	SharedBytes = 32 << 20        // for all queues of a Budget
 	MaxBytes    = SharedBytes / 2 // for one
+	ownBytes    = 16 << 10        // for each, whatever the others hold
 )
 
 // A Budget bounds several queues together. Each may hold as much as is still free, so one that is stuck
@@ -61,7 +62,7 @@ func New[T any](budget *Budget, onLate func(isLate bool)) *Queue[T] {
 func (q *Queue[T]) Put(now time.Time, value T, bytes int) {
 	q.mu.Lock()
 	q.backlog.review(now, q.bytes)
-	q.backlog.add(bytes)
+	q.backlog.add(now, bytes, len(q.items) == 0)
 	since := q.backlog.since
 	if since.at.IsZero() {
 		since = q.excuses.moment(now)
@@ -72,6 +73,14 @@ func (q *Queue[T]) Put(now time.Time, value T, bytes int) {
 	q.watchLateness(now)
 	q.mu.Unlock()
 	wake(q.filled)
+}
+
+// Interrupt says that the connection has ended. What the origin still holds then counts until Close.
+func (q *Queue[T]) Interrupt() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.backlog.review(time.Now(), q.bytes)
+	q.backlog.isInterrupted = true
 }
 
 // AwaitRoom waits while the queue is at its bound. It returns an error if ctx ends first.
@@ -88,12 +97,12 @@ func (q *Queue[T]) stopIfFull() (isFull bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	free := SharedBytes - int(q.budget.held.Load())
-	isFull = len(q.items) > 0 && q.bytes >= free
+	isFull = len(q.items) > 0 && q.bytes >= max(free, ownBytes)
 	switch {
 	case isFull:
 		q.backlog.stop(q.excuses.moment(time.Now()), q.items[0].since.at, q.bytes)
-	case q.backlog.isStopped:
-		q.backlog.resume(time.Now())
+	case q.backlog.isStopped():
+		q.backlog.resume(time.Now(), q.bytes)
 	}
 	return isFull
 }

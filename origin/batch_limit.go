@@ -1,0 +1,57 @@
+package origin
+
+import (
+	"cmp"
+	"time"
+
+	"freshet/origin/internal/queue"
+)
+
+// Limits of a batch, which is what the pull commits together. It has at least one read.
+const (
+	// A batch is as large as the last commit's speed would carry in batchTrips of the fastest commit and
+	// batchTransferTime, within these limits. A relay that answers much later is taken for dead.
+	batchTrips        = 3
+	batchTransferTime = 400 * time.Millisecond
+	maxBatchGrowth    = 8
+	minBatchBytes     = 64 << 10
+	maxBatchBytes     = queue.MaxBytes / 2
+
+	// One topic gets only as much as keeps it at topicRate, given how long a commit takes. More at once would
+	// overrun a short ring before its viewers have had a turn.
+	topicRate     = 50 << 20 // bytes a second
+	minTopicBytes = 64 << 10
+	minEventBytes = 256
+
+	maxBatchEvents = 1 << 15                // a topic's owner recognizes the repeats of several such batches
+	maxBatchTime   = 250 * time.Millisecond // for a mapping or a transform, while viewers get nothing
+)
+
+// A batchLimit says when a batch is full. It follows the speed of a connection's commits.
+type batchLimit struct {
+	bytes      int // in the queue
+	topicBytes int
+	events     int
+	fastest    time.Duration // commit
+}
+
+func (s *Source) newBatchLimit() batchLimit {
+	l := batchLimit{bytes: minBatchBytes, topicBytes: minTopicBytes, events: maxBatchEvents}
+	if s.optional.repeats == nil { // only the pull recognizes what a commit that failed in part has left
+		l.events = remembered / 2
+	}
+	return l
+}
+
+func (l *batchLimit) isReached(b *batch, bytes int) bool {
+	return bytes >= l.bytes || b.largestGroup >= l.topicBytes || b.events >= l.events
+}
+
+// follow takes how long the commit of so many bytes has taken. A single slow one at most doubles a topic's share.
+func (l *batchLimit) follow(bytes int, commit time.Duration) {
+	commit = max(commit, time.Microsecond)
+	l.fastest = min(cmp.Or(l.fastest, commit), commit)
+	growth := min(float64(batchTrips*l.fastest+batchTransferTime)/float64(commit), maxBatchGrowth)
+	l.bytes = min(max(int(growth*float64(bytes)), minBatchBytes), maxBatchBytes)
+	l.topicBytes = max(int(min(topicRate*commit.Seconds(), 2*float64(l.topicBytes))), minTopicBytes)
+}
