@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"freshet/ringbuf"
@@ -12,6 +13,7 @@ import (
 
 // leaveUntilClosed lets the last viewer go, and waits until the topic's connection has closed.
 func (l *listener) leaveUntilClosed(p *pulled) {
+	synctest.Wait() // a topic that is still empty would be closed at once
 	l.Leave()
 	time.Sleep(time.Minute)
 	p.WantClosed(true)
