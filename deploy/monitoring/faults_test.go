@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -105,6 +106,23 @@ var allFaults = []fault{
 			s.publish(relay, "quotes?key=a")
 			s.publish(relay, "quotes?key=b")
 		})
+		return []string{relay.URL("admin")}
+	}},
+	{"freshet-dimmed", []string{"FreshetTopicsPartial"}, func(s *scene) []string {
+		var connections atomic.Int32
+		origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			n := connections.Add(1)
+			w.Header().Set("Content-Type", "text/event-stream")
+			fmt.Fprintf(w, "retry: 100\nkey: match%d\ndata: 0:0\n\n", n)
+			for n > 1 && r.Context().Err() == nil {
+				fmt.Fprint(w, ":\n")
+				w.(http.Flusher).Flush()
+				time.Sleep(200 * time.Millisecond)
+			}
+		}))
+		s.t.Cleanup(origin.Close)
+		relay := s.relay("-feed", origin.URL+"=scores")
+		s.view(relay, "scores", "")
 		return []string{relay.URL("admin")}
 	}},
 	{"freshet-overtaken", []string{"FreshetViewLosesEvents"}, func(s *scene) []string {

@@ -30,6 +30,7 @@ var origins = []struct {
 	want      outcomes
 	loss      string // the subject under which "feed check" reports one; "" = it passes
 	history   int    // events; 0 = the constant
+	settings  string // of its feed
 }{
 	{name: "Express", newServer: nodeServer("express.js", "express"), want: alwaysGap},
 	{name: "sse-starlette", newServer: starletteServer, want: alwaysGap},
@@ -39,7 +40,7 @@ var origins = []struct {
 	{name: "Mercure", newServer: mercureServer, want: outcomes{exact, exact, gap, exact}},
 	{name: "r3labs", newServer: r3labsServer, want: outcomes{exact, exact, gap, gap}},
 	{name: "go-sse", newServer: goSSEServer, want: outcomes{exact, exact, gap, gap}},
-	{name: "manual", newServer: manualServer, want: outcomes{exact, exact, gap, gap}, history: 1000},
+	{name: "manual", newServer: manualServer, want: outcomes{exact, exact, gap, gap}, history: 1000, settings: "snapshot: reset, updates: replace"},
 }
 
 func TestRealOrigins(t *testing.T) {
@@ -49,7 +50,7 @@ func TestRealOrigins(t *testing.T) {
 	for _, o := range origins {
 		t.Run(o.name, func(t *testing.T) {
 			t.Parallel()
-			m := newMatchday(t, o.newServer(t), "")
+			m := newMatchday(t, o.newServer(t), o.settings)
 			m.play(o.want, max(o.history, history))
 			m.wantCheck(o.loss)
 		})

@@ -77,7 +77,10 @@ func (s *server) publish(t *testing.T, data string) {
 	}
 }
 
-// asProcess makes the server a program, which finds its port in PORT.
+// database is the file that some servers serve at /current.
+func (s *server) database() string { return filepath.Join(s.dir, "scores.json") }
+
+// asProcess makes the server a program, which finds its port in PORT and its database in DATABASE.
 func (s *server) asProcess(t *testing.T, program string, args ...string) *server {
 	_, port, _ := net.SplitHostPort(s.address)
 	log := child.NewTranscript()
@@ -88,7 +91,7 @@ func (s *server) asProcess(t *testing.T, program string, args ...string) *server
 	})
 	s.start = func() (stop func()) {
 		cmd := exec.Command(program, args...)
-		cmd.Env, cmd.Stderr = append(os.Environ(), "PORT="+port), log
+		cmd.Env, cmd.Stderr = append(os.Environ(), "PORT="+port, "DATABASE="+s.database()), log
 		must(t, cmd.Start())
 		return func() {
 			_ = cmd.Process.Kill() // an error means that it has ended

@@ -16,4 +16,5 @@ app.post("/scores", express.json(), (request, response) => {
   for (const stream of streams) stream.write(`data: ${JSON.stringify(request.body)}\n\n`);
   response.end();
 });
+app.get("/current", (request, response) => response.sendFile(String(process.env.DATABASE)));
 app.listen(Number(process.env.PORT), "127.0.0.1");

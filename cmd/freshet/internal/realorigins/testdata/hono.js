@@ -1,5 +1,6 @@
 // Hono's streamSSE. As in its guide, one counter numbers the events as they are written.
 import { EventEmitter, once } from "node:events";
+import { readFile } from "node:fs/promises";
 import { serve } from "@hono/node-server";
 import { Hono } from "hono";
 import { streamSSE } from "hono/streaming";
@@ -19,4 +20,5 @@ app.post("/scores", async (c) => {
   scores.emit("score", await c.req.text());
   return c.body(null);
 });
+app.get("/current", async (c) => c.json(JSON.parse(await readFile(String(process.env.DATABASE), "utf8"))));
 serve({ fetch: app.fetch, port: Number(process.env.PORT), hostname: "127.0.0.1" });

@@ -1,7 +1,8 @@
 // NestJS: a route with @Sse returns an Observable, and Nest numbers each connection's events. The
 // decorators are called as functions, so that this needs no compiler.
 import "reflect-metadata";
-import { Body, Controller, Module, Post, Sse } from "@nestjs/common";
+import { readFile } from "node:fs/promises";
+import { Body, Controller, Get, Module, Post, Sse } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 import { Subject } from "rxjs";
 
@@ -23,8 +24,16 @@ Post()(Scores.prototype, "publish", methods.publish);
 Body()(Scores.prototype, "publish", 0);
 Controller("scores")(Scores);
 
+class Current {
+  async all() {
+    return JSON.parse(await readFile(String(process.env.DATABASE), "utf8"));
+  }
+}
+Get()(Current.prototype, "all", Object.getOwnPropertyDescriptors(Current.prototype).all);
+Controller("current")(Current);
+
 class App {}
-Module({ controllers: [Scores] })(App);
+Module({ controllers: [Scores, Current] })(App);
 
 const app = await NestFactory.create(App, { logger: ["error"] });
 await app.listen(Number(process.env.PORT), "127.0.0.1");

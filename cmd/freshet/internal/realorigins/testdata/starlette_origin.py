@@ -8,7 +8,7 @@ import uvicorn
 from sse_starlette import EventSourceResponse
 from starlette.applications import Starlette
 from starlette.requests import Request
-from starlette.responses import Response
+from starlette.responses import FileResponse, Response
 from starlette.routing import Route
 
 queues: set[asyncio.Queue[str]] = set()
@@ -33,5 +33,9 @@ async def scores(request: Request) -> Response:
     return Response()
 
 
-app = Starlette(routes=[Route("/scores", scores, methods=["GET", "POST"])])
+async def current(_: Request) -> Response:
+    return FileResponse(os.environ["DATABASE"])
+
+
+app = Starlette(routes=[Route("/scores", scores, methods=["GET", "POST"]), Route("/current", current)])
 uvicorn.run(app, host="127.0.0.1", port=int(os.environ["PORT"]), log_level="warning")
