@@ -34,6 +34,7 @@ type requests struct {
 // A response is the result of one request.
 type response struct {
 	request Request
+	header  http.Header
 	err     error
 	outputs []Output  // items, and what was dropped
 	madeAt  time.Time // the earliest time at which the origin can have made it
@@ -101,27 +102,36 @@ func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
 	r.beganAt, r.results, r.cancel = now, results, cancel
 
 	// The login belongs to this goroutine.
-	var request Request
-	target, own, err := s.fetchTarget(p.fetches.base, p.urls, s.SnapshotURL)
-	if err == nil {
-		request, err = p.caller.fetchRequest(ctx, target, own)
-	}
+	request, err := p.snapshotRequest(ctx)
 	if err != nil {
 		results <- response{err: err}
 		return time.Time{}
 	}
 	client := s.clients.acquire()
 	request.Client = client.Client
-	request.Header.Set("Cache-Control", "no-cache")
-	if request.Header.Get("Accept") == "text/event-stream" {
-		request.Header.Del("Accept")
-	}
 	go func() {
 		result := s.loadSnapshot(ctx, request)
 		s.clients.release(client, false)
 		results <- result
 	}()
 	return time.Time{}
+}
+
+// snapshotRequest returns the request for the SnapshotURL. It may have to log in.
+func (p *pull) snapshotRequest(ctx context.Context) (Request, error) {
+	target, own, err := p.source.fetchTarget(p.fetches.base, p.urls, p.source.SnapshotURL)
+	if err != nil {
+		return Request{}, err
+	}
+	request, err := p.caller.fetchRequest(ctx, target, own)
+	if err != nil {
+		return Request{}, err
+	}
+	request.Header.Set("Cache-Control", "no-cache")
+	if request.Header.Get("Accept") == "text/event-stream" {
+		request.Header.Del("Accept")
+	}
+	return request, nil
 }
 
 // takeResult ends the request that runs.
@@ -164,7 +174,7 @@ func (p *pull) noteFailedRequest(err error) {
 func (s *Source) loadSnapshot(ctx context.Context, r Request) response {
 	began := time.Now()
 	body, header, err := downloadInTime(ctx, r, s.MaxMessage)
-	result := response{request: r, err: err, arrived: time.Now(), madeAt: began.Add(-ageOf(header))}
+	result := response{request: r, header: header, err: err, arrived: time.Now(), madeAt: began.Add(-ageOf(header))}
 	switch {
 	case err != nil:
 	case len(body) > s.MaxMessage:

@@ -29,6 +29,8 @@ type Trial struct {
 	// These can be nil.
 	Message func(m sse.Event)        // what the origin sent, before its events
 	Note    func(label, text string) // a transform's output or $memory, an event_time, a gap, or an end
+
+	restated func() // is called for each snapshot; can be nil
 }
 
 // planKeys makes a feed with demand subscribe to Keys, and shows what it sends for them.

@@ -32,10 +32,26 @@ func (t *Trial) check(ctx context.Context, watch time.Duration, client *http.Cli
 	hidden := secretsOf(t.Feed, t.Environ)
 	source.Redact, source.Client = hidden.inErrors(), cmp.Or(client, source.Client)
 	source.Throttle = new(origin.Throttle)
+	if t.Feed.SnapshotURL != "" {
+		unused := &printer{trial: &Trial{}}
+		source.Sink, source.Store = unused, unused
+		if err := source.Check(); err != nil {
+			return nil, errors.New(source.Describe(err))
+		}
+	}
 	if err := t.checkTopic(source); err != nil {
 		return nil, err
 	}
-	o := feedcheck.Origin{Feed: t.Feed, Items: func(messages []sse.Event) []sse.Event { return t.itemsOf(ctx, messages) }}
+	o := feedcheck.Origin{Feed: t.Feed}
+	o.Items = func(messages []sse.Event) []sse.Event {
+		items, _ := t.itemsOf(ctx, messages)
+		return items
+	}
+	o.HasSnapshot = func(messages []sse.Event) bool {
+		_, hasSnapshot := t.itemsOf(ctx, messages)
+		return hasSnapshot
+	}
+	o.LoadSnapshot = func(ctx context.Context, url int) feedcheck.Snapshot { return t.loadSnapshot(ctx, source, url) }
 	if source.Transform != nil {
 		_, o.HasCursor = source.Transform.Uses()
 	}
@@ -62,7 +78,7 @@ func (t *Trial) checkTopic(source *origin.Source) error {
 }
 
 // itemsOf passes messages through the feed's mapping or transform.
-func (t *Trial) itemsOf(ctx context.Context, messages []sse.Event) (items []sse.Event) {
+func (t *Trial) itemsOf(ctx context.Context, messages []sse.Event) (items []sse.Event, hasSnapshot bool) {
 	var text []byte
 	for _, m := range messages {
 		m.ID = ""
@@ -71,12 +87,31 @@ func (t *Trial) itemsOf(ctx context.Context, messages []sse.Event) (items []sse.
 		}
 	}
 	if len(text) == 0 {
-		return nil
+		return nil, false
 	}
 	offline := Trial{Feed: t.Feed, Topic: t.Topic, Sample: bytes.NewReader(text), Dropped: func(string) {}}
-	offline.Event = func(e sse.Event) { items = append(items, sse.Event{Topic: e.Topic, Key: e.Key, Remove: e.Remove}) }
+	offline.Event = func(e sse.Event) { items = append(items, e) }
+	offline.restated = func() { hasSnapshot = true }
 	_ = offline.Run(ctx) // a sample that fails has no further items
-	return items
+	return items, hasSnapshot
+}
+
+// loadSnapshot redacts the items as itemsOf does, so that their keys can be compared.
+func (t *Trial) loadSnapshot(ctx context.Context, source *origin.Source, url int) (s feedcheck.Snapshot) {
+	source.Dropped = func(why error) {
+		if s.Dropped++; s.Dropped == 1 {
+			s.WhyDropped = source.Describe(why)
+		}
+	}
+	var err error
+	if s.Items, s.Header, s.Age, err = source.TrySnapshot(ctx, url); err != nil {
+		s.Err = describedError{source.Describe(err), err}
+	}
+	out := printer{redact: secretsOf(t.Feed, nil).inEvents()}
+	for i := range s.Items {
+		s.Items[i] = out.redacted(s.Items[i])
+	}
+	return s
 }
 
 // connectOnce lets a Source prepare one request, so that it has the feed's URL, headers, login, TLS settings

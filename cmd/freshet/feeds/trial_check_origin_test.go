@@ -23,13 +23,16 @@ type scoreboard struct {
 	history       int                // events that it can replay
 	parameter     string             // that carries the id in place of the header
 	repeatsAll    bool               // it begins each connection with its history
-	onUnknown     string             // "", "gap", "empty", "untyped", "retry", a status, or a response header
+	onUnknown     string             // "", "gap", "empty", "untyped", "retry", "wait", a status, or a response header
+	retryAfter    string             // with that status
+	confirms      bool               // any id, in its response's header
+	lifetime      time.Duration      // of a stream; 0 = unlimited
 	sendsValues   bool               // to a connection that does not resume
 	heartbeat     time.Duration
 	loading       time.Duration // from the header to the replay or the values
 	hold          time.Duration // a long poll: it ends after events, or after this long
 	buffer        int           // bytes
-	holdsHeader   bool          // until the buffer is full, as nginx does
+	holdsHeader   bool          // until the first bytes leave the buffer, if there is one
 	compresses    bool          // without flushing, if the client accepts gzip
 
 	began      time.Time
@@ -80,8 +83,14 @@ func (b *scoreboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		after = r.URL.Query().Get(b.parameter)
 	}
 	sent, isKnown := b.find(after)
+	if b.confirms && after != "" {
+		w.Header().Set("Last-Event-ID", after)
+	}
 	if after != "" && !isKnown && !b.objectTo(w) {
 		return
+	}
+	if n, _ := strconv.Atoi(after); b.onUnknown == "wait" && !isKnown {
+		sent = max(sent, n)
 	}
 	if b.repeatsAll {
 		sent = b.newest() - b.history
@@ -107,6 +116,9 @@ func (b *scoreboard) objectTo(w http.ResponseWriter) bool {
 	status, _ := strconv.Atoi(b.onUnknown)
 	switch {
 	case status != 0:
+		if b.retryAfter != "" {
+			w.Header().Set("Retry-After", b.retryAfter)
+		}
 		w.WriteHeader(status)
 	case b.onUnknown == "untyped":
 		w.Header().Del("Content-Type")
@@ -119,7 +131,7 @@ func (b *scoreboard) objectTo(w http.ResponseWriter) bool {
 		w.Header().Set(b.onUnknown, "earliest")
 		return true
 	}
-	return b.onUnknown == ""
+	return b.onUnknown == "" || b.onUnknown == "wait"
 }
 
 func (b *scoreboard) encoder(w http.ResponseWriter, r *http.Request) io.Writer {
@@ -142,8 +154,8 @@ func (b *scoreboard) stream(out io.Writer, r *http.Request, sent int) {
 	if b.heartbeat > 0 {
 		heartbeats = time.Tick(b.heartbeat)
 	}
-	if b.hold > 0 {
-		timeout = time.After(b.hold)
+	if limit := cmp.Or(b.hold, b.lifetime); limit > 0 {
+		timeout = time.After(limit)
 	}
 	for first := sent; !b.isDown.Load(); {
 		for sent < b.newest() {
@@ -159,7 +171,7 @@ func (b *scoreboard) stream(out io.Writer, r *http.Request, sent int) {
 			}
 		}
 		select {
-		case <-time.After(time.Until(b.began.Add(time.Duration(sent+1) * b.interval))):
+		case <-time.After(time.Until(b.began.Add(time.Duration(min(sent, b.newest())+1) * b.interval))):
 		case <-heartbeats:
 			io.WriteString(out, ":\n")
 		case <-timeout:

@@ -73,10 +73,10 @@ func TestCheckFindsHabits(t *testing.T) {
 			"ids ok, replay ok, unknown id ok, current values ok, silence ok, buffering ok"},
 		{"correct and busy", &scoreboard{id: timestamps, history: 50, onUnknown: "gap", interval: busy}, "",
 			"replay ok, unknown id ok, current values unknown, silence unknown, buffering ok"},
-		{"no ids", &scoreboard{}, "", "ids warning, replay ok, current values warning"},
-		{"ids for each connection", &scoreboard{perConnection: true}, "", "replay LOSS, unknown id LOSS"},
-		{"no history, and says so", &scoreboard{id: hashes, onUnknown: "gap"}, "", "replay warning, unknown id ok"},
-		{"short history", &scoreboard{id: timestamps, history: 10}, "", "replay ok, unknown id LOSS"},
+		{"no ids", &scoreboard{}, "", "ids warning, replay ok, current values warning, marks warning"},
+		{"ids for each connection", &scoreboard{perConnection: true}, "", "replay LOSS, unknown id LOSS, marks warning"},
+		{"no history, and says so", &scoreboard{id: hashes, onUnknown: "gap"}, "", "replay warning, unknown id ok, marks warning"},
+		{"short history", &scoreboard{id: timestamps, history: 10}, "", "replay ok, unknown id warning"},
 		{"short history of counting ids", &scoreboard{id: counting, history: 10}, "", "replay ok, unknown id ok"},
 		{"too few ids to count", &scoreboard{id: counting, history: 10, interval: 10 * time.Second}, "", "replay ok, unknown id unknown"},
 		{"header", &scoreboard{id: hashes, history: 10, onUnknown: "Last-Event-ID"}, "", "replay ok, unknown id ok"},
@@ -85,25 +85,41 @@ func TestCheckFindsHabits(t *testing.T) {
 		{"empty 200", &scoreboard{id: hashes, history: 10, onUnknown: "empty"}, "", "unknown id ok"},
 		{"empty 200 with retry", &scoreboard{id: hashes, history: 10, onUnknown: "retry"}, "", "unknown id warning"},
 		{"empty 200 without a type", &scoreboard{id: hashes, history: 10, onUnknown: "untyped"}, "", "unknown id ok"},
+		{"400 with Retry-After", &scoreboard{id: hashes, history: 10, onUnknown: "400", retryAfter: "1"}, "", "unknown id warning"},
+		{"confirms any id", &scoreboard{id: counting, history: 10, confirms: true}, "", "replay ok, unknown id warning"},
+		{"index into a list", &scoreboard{id: counting, history: 20_000, onUnknown: "wait", heartbeat: time.Second}, "",
+			"replay ok, unknown id LOSS"},
+		{"slow index", &scoreboard{id: counting, history: 20_000, onUnknown: "wait", interval: 4 * time.Second}, "", "unknown id LOSS"},
+		{"quiet index", &scoreboard{id: counting, history: 20_000, onUnknown: "wait", interval: 15 * time.Second}, "", "unknown id unknown"},
+		{"index, and a late header", &scoreboard{id: counting, history: 20_000, onUnknown: "wait", holdsHeader: true}, "",
+			"unknown id LOSS, header warning"},
+		{"slow origin that counts", &scoreboard{id: counting, history: 10, interval: 3 * time.Second}, "", "unknown id ok"},
+		{"ends after 30 s", &scoreboard{id: hashes, history: 10, onUnknown: "gap", interval: busy * 10, lifetime: 30 * time.Second}, "", "stream end ok"},
+		{"ends after 3 s", &scoreboard{id: hashes, history: 10, onUnknown: "gap", lifetime: 3 * time.Second}, "", "stream end warning"},
+		{"ends without a replay", &scoreboard{interval: busy * 10, lifetime: 30 * time.Second}, "", "ids warning, marks warning, stream end warning"},
+		{"header with a heartbeat", &scoreboard{id: counting, history: 10, interval: time.Hour, heartbeat: beat, holdsHeader: true}, "", "header warning"},
+		{"header with an event", &scoreboard{id: counting, history: 10, holdsHeader: true}, "", "header warning"},
+		{"header with values", &scoreboard{id: hashes, history: 10, onUnknown: "gap", interval: time.Hour, heartbeat: beat, sendsValues: true, holdsHeader: true}, "",
+			"header warning"},
 		{"500", &scoreboard{id: hashes, history: 10, onUnknown: "500"}, "", "unknown id warning"},
 		{"204", &scoreboard{id: hashes, history: 10, onUnknown: "204"}, "", "unknown id LOSS"},
 		{"repeats its history", &scoreboard{id: counting, history: 30, repeatsAll: true}, "", "replay ok, current values ok"},
 		{"repeats too much", &scoreboard{id: counting, history: 8300, repeatsAll: true}, "", "replay warning"},
-		{"needless resume: none", &scoreboard{id: hashes, history: 10, onUnknown: "gap"}, ", resume: none", "replay warning"},
-		{"advised resume: none", &scoreboard{id: hashes, history: 10}, ", resume: none", "replay ok, unknown id ok"},
+		{"needless resume: none", &scoreboard{id: hashes, history: 10, onUnknown: "gap"}, ", resume: none", "replay warning, marks warning"},
+		{"advised resume: none", &scoreboard{id: hashes, history: 10}, ", resume: none", "replay ok, unknown id ok, marks warning"},
 		{"quiet", &scoreboard{id: hashes, history: 10, interval: time.Hour, heartbeat: beat}, "",
 			"ids unknown, replay unknown, unknown id unknown, current values unknown, silence ok"},
 		{"quiet with values", &scoreboard{id: hashes, history: 10, interval: time.Hour, heartbeat: beat, sendsValues: true, onUnknown: "gap"}, "",
 			"ids ok, replay unknown, unknown id ok, current values ok"},
 		{"quiet with history", &scoreboard{id: hashes, history: 10, interval: time.Hour, heartbeat: beat, repeatsAll: true}, "",
-			"replay ok, unknown id LOSS"},
+			"replay ok, unknown id warning"},
 		{"long poll", &scoreboard{id: hashes, history: 10, interval: 5 * time.Second, hold: 20 * time.Second, onUnknown: "gap"}, "",
 			"replay ok, unknown id ok, buffering ok"},
 		{"long poll without history", &scoreboard{id: hashes, interval: 10 * time.Second, hold: 20 * time.Second}, "",
-			"replay LOSS, unknown id LOSS"},
+			"replay LOSS, unknown id LOSS, marks warning"},
 		{"quiet long poll", &scoreboard{id: hashes, history: 10, interval: time.Hour, hold: 90 * time.Second}, ", idle_timeout: 2m",
 			"ids unknown, replay unknown, unknown id unknown, silence unknown"},
-		{"behind nginx", &scoreboard{id: counting, history: 500, interval: 400 * time.Millisecond, buffer: 4096, holdsHeader: true}, "",
+		{"behind nginx", &scoreboard{id: counting, history: 500, interval: 450 * time.Millisecond, buffer: 4096, holdsHeader: true}, "",
 			"replay unknown, unknown id unknown, buffering warning"},
 		{"quiet behind nginx", &scoreboard{id: counting, history: 500, interval: time.Minute, buffer: 4096, holdsHeader: true}, "",
 			"silence warning, buffering unknown"},
@@ -162,11 +178,12 @@ func TestCheckAdviceEndsSilentLoss(t *testing.T) {
 		before, after func() *scoreboard
 		settings      string
 		wantGaps      int
+		verdict       feedcheck.Verdict
 	}{
-		{"resume: none", func() *scoreboard { return &scoreboard{id: hashes} }, nil, ", resume: none", 1},
-		{"resume: NAME", byParameter, nil, ", resume: since", 0},
-		{"freshet.gap", func() *scoreboard { return short("") }, func() *scoreboard { return short("gap") }, "", 1},
-		{"respond 410", func() *scoreboard { return short("") }, func() *scoreboard { return short("410") }, "", 1},
+		{"resume: none", func() *scoreboard { return &scoreboard{id: hashes} }, nil, ", resume: none", 1, feedcheck.Loss},
+		{"resume: NAME", byParameter, nil, ", resume: since", 0, feedcheck.Loss},
+		{"freshet.gap", func() *scoreboard { return short("") }, func() *scoreboard { return short("gap") }, "", 1, feedcheck.Warning},
+		{"respond 410", func() *scoreboard { return short("") }, func() *scoreboard { return short("410") }, "", 1, feedcheck.Warning},
 	} {
 		if c.after == nil {
 			c.after = c.before
@@ -175,7 +192,7 @@ func TestCheckAdviceEndsSilentLoss(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				report, err := checkFeed(t, scoresFeed, c.before().start())
 				advises := func(f feedcheck.Finding) bool {
-					return f.Verdict == feedcheck.Loss && strings.Contains(f.Advice, c.advice)
+					return f.Verdict == c.verdict && strings.Contains(f.Advice, c.advice)
 				}
 				if err != nil || !slices.ContainsFunc(report, advises) {
 					t.Fatalf("%v, %v", report, err)
@@ -183,7 +200,11 @@ func TestCheckAdviceEndsSilentLoss(t *testing.T) {
 				if gaps, missed := gapsAfterOutage(t, scoresFeed, c.before(), 30*time.Second); gaps > 0 || missed == 0 {
 					t.Errorf("a false alarm: %d gaps, %d events missed", gaps, missed)
 				}
-				wantReport(t, scoresFeed+c.settings, c.after().start())
+				var want []string
+				if c.advice == "resume: none" {
+					want = []string{"marks warning"}
+				}
+				wantReport(t, scoresFeed+c.settings, c.after().start(), want...)
 				if gaps, missed := gapsAfterOutage(t, scoresFeed+c.settings, c.after(), 30*time.Second); gaps != c.wantGaps || gaps == 0 && missed > 0 {
 					t.Errorf("with the advice: %d gaps, %d events missed", gaps, missed)
 				}
@@ -221,15 +242,38 @@ func TestCheckAdviceEndsAStuckLongPoll(t *testing.T) {
 		longPoll := func(onUnknown string) *scoreboard {
 			return &scoreboard{id: hashes, history: 10, onUnknown: onUnknown, interval: 2 * time.Second, hold: 20 * time.Second}
 		}
-		report := wantReport(t, scoresFeed, longPoll("410").start(), "unknown id warning")
+		report := wantReport(t, scoresFeed, longPoll("404").start(), "unknown id warning")
 		if text := fmt.Sprint(report); strings.Contains(text, "respond 410") || !strings.Contains(text, "freshet.gap") {
 			t.Errorf("the advice is wrong for a long poll: %s", text)
 		}
-		wantReport(t, scoresFeed, longPoll("gap").start(), "unknown id ok")
-		if gaps, missed := gapsAfterOutage(t, scoresFeed, longPoll("gap"), time.Minute); gaps == 0 || missed == 0 {
-			t.Errorf("with the advice: %d gaps, %d events missed", gaps, missed)
+		for _, onUnknown := range []string{"gap", "410"} {
+			wantReport(t, scoresFeed, longPoll(onUnknown).start(), "unknown id ok")
+			if gaps, missed := gapsAfterOutage(t, scoresFeed, longPoll(onUnknown), time.Minute); gaps == 0 || missed == 0 {
+				t.Errorf("with %s: %d gaps, %d events missed", onUnknown, gaps, missed)
+			}
 		}
 	})
+}
+
+func TestCheckSaysHowFarAReplayReached(t *testing.T) {
+	withHoles := func(n int) string { return counting(n + n/7) }
+	for name, c := range map[string]struct {
+		origin *scoreboard
+		want   string
+	}{
+		"database":      {&scoreboard{id: withHoles, history: 20_000, onUnknown: "wait"}, `at least 100\d\d events, to the id "2"`},
+		"long history":  {&scoreboard{id: hashes, history: 500}, `at least 3\d events and [34]\ds`},
+		"short history": {&scoreboard{id: hashes, history: 10}, `at least 3 events.* did not reach back [34]\ds`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				text := fmt.Sprint(wantReport(t, scoresFeed, c.origin.start(), "replay ok", "unknown id warning"))
+				if !regexp.MustCompile(c.want).MatchString(text) || strings.Contains(text, "resume: none") {
+					t.Errorf("want %s, and no advice to give up the replay", c.want)
+				}
+			})
+		})
+	}
 }
 
 func TestCheckAdviceEndsWarning(t *testing.T) {

@@ -46,6 +46,9 @@ func (p *printer) Append(ctx context.Context, topic string, events []sse.Event) 
 func (p *printer) Restate(_ context.Context, topic string, events []sse.Event, r origin.Restatement) (int, string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if r != (origin.Restatement{}) && p.trial.restated != nil {
+		p.trial.restated()
+	}
 	state := p.topics[topic]
 	if state == nil || r.Snapshot {
 		state = &printed{map[string]sse.Event{}, map[string]sse.Event{}}

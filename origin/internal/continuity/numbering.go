@@ -71,6 +71,16 @@ func numberingOf(ids []string) (n Numbering) {
 	return n
 }
 
+// StepsUntilCounting returns how many more steps of one must follow a connection's ids until they count. mayCount
+// is false if they never will, or if the last is not decimal.
+func StepsUntilCounting(ids []string) (steps int, mayCount bool) {
+	n := numberingOf(ids)
+	if n < 0 || len(ids) == 0 || !numberOf(ids[len(ids)-1]).isDecimal {
+		return 0, false
+	}
+	return int(counting - n), true
+}
+
 // A number is the value of an id. The zero value stands for an id that is unknown or not decimal.
 type number struct {
 	value     uint64

@@ -2,13 +2,14 @@
 //
 //	watch            ids, silence, buffering
 //	  └▶ resume after a recent id, at each URL      replay
-//	       └▶ resume after made-up ids              unknown ids
+//	       └▶ resume after made-up ids              unknown ids, how far a replay reaches
 //	            └▶ connect without an id            current values
+//	                 └▶ request snapshot_url twice  its keys, a cache
 //
 // [Run] makes these probes in turn, on one connection at a time and on the caller's goroutine. A probe
-// (probe.go) only records what the origin does. The findings (continuity.go, delivery.go) judge the
-// records by the rules that a feed applies after a reconnect, and never guess: what the records leave
-// open is [Unknown].
+// (probe.go) only records what the origin does. The findings (continuity.go, delivery.go, course.go,
+// snapshot.go) judge the records by the feed's own rules, which package origin exports, and never guess:
+// what the records leave open is [Unknown].
 package feedcheck
 
 import (
@@ -16,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"freshet/cmd/freshet/config"
@@ -23,15 +25,17 @@ import (
 )
 
 const (
-	// DefaultWatch outlasts the default idle_timeout. A busy origin is watched for shortWatch only.
+	// DefaultWatch outlasts the default idle_timeout. A busy origin is watched for shortWatch only,
+	// which outlasts the 30 seconds after which many servers end a response.
 	DefaultWatch = time.Minute
-	shortWatch   = 10 * time.Second
+	shortWatch   = 35 * time.Second
 	enoughEvents = 20
 
 	// A probe waits so long, plus the origin's latency up to maxLatency.
-	replayWait  = 4 * time.Second
-	unknownWait = 3 * time.Second
-	maxLatency  = 5 * time.Second
+	replayWait    = 4 * time.Second
+	unknownWait   = 3 * time.Second
+	maxFutureWait = 12 * time.Second // for the events of an origin that is not very busy
+	maxLatency    = 5 * time.Second
 )
 
 // An Origin is a feed's origin, and the feed's way to reach it.
@@ -46,6 +50,10 @@ type Origin struct {
 	Connect func(ctx context.Context, url int, after string, read func(*http.Response)) error
 	// Items returns the events that the feed would publish for messages, with their topics and keys.
 	Items func(messages []sse.Event) []sse.Event
+	// HasSnapshot reports whether the feed takes one of the messages for a snapshot.
+	HasSnapshot func(messages []sse.Event) bool
+	// LoadSnapshot requests snapshot_url, as on a connection to the feed's URL with that index.
+	LoadSnapshot func(ctx context.Context, url int) Snapshot
 }
 
 // An examination has the records of all probes.
@@ -54,14 +62,17 @@ type examination struct {
 	url   int // the first that works
 	watch *record
 
-	replay  *replay         // nil = there were too few events
-	others  map[int]*replay // by the index of the URL
-	unknown []madeUp
-	fresh   *record // of a new connection
+	replay    *replay         // nil = there were too few events
+	others    map[int]*replay // by the index of the URL
+	unknown   []madeUp
+	meanwhile *record    // has resumed at the end of the watch; nil = not needed, or there was no id
+	reach     string     // says how far back the replay has worked, if the origin accepts an unknown id
+	fresh     *record    // of a new connection
+	snapshots *snapshots // nil = the feed has no snapshot_url
 }
 
 // Run examines an origin. It first watches for the given time, or with 0 for at most DefaultWatch. The
-// other probes take at most 35 seconds together, and ten for each further URL. It returns an
+// other probes take about ten seconds together, 90 at most, and ten for each further URL. It returns an
 // error if no URL serves an event stream, or ctx ends.
 func Run(ctx context.Context, o Origin, watch time.Duration) (Report, error) {
 	e := &examination{Origin: o}
@@ -72,14 +83,21 @@ func Run(ctx context.Context, o Origin, watch time.Duration) (Report, error) {
 		e.probeReplay(ctx)
 		e.probeUnknownIDs(ctx)
 	}
+	if e.resumes() && e.replays() && !e.objectsToUnknownID() {
+		e.reach = e.probeReach(ctx)
+	}
 	e.fresh = e.probe(ctx, e.url, "", openingTime+e.latency(), nil)
+	if e.Feed.SnapshotURL != "" {
+		e.probeSnapshots(ctx)
+	}
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	report := Report{e.judgeIDs(), e.judgeReplay()}
-	report = append(report, e.judgeOtherURLs()...)
-	report = append(report, e.judgeUnknownIDs(), e.judgeValues(), e.judgeSilence(), e.judgeBuffering())
-	return append(report, e.judgeFirstResponse()...), nil
+	return slices.Concat(
+		Report{e.judgeIDs(), e.judgeReplay()}, e.judgeOtherURLs(),
+		Report{e.judgeUnknownIDs(), e.judgeValues()}, e.judgeSnapshots(), e.judgeMarks(),
+		Report{e.judgeSilence(), e.judgeBuffering()}, e.judgeLifetime(), e.judgeHeader(), e.judgeFirstResponse(),
+	), nil
 }
 
 func (e *examination) urls() int { return max(len(e.Feed.URL), 1) }

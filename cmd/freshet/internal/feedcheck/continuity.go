@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"freshet/cmd/freshet/config"
+	"freshet/origin"
 )
-
-// rememberedEvents is how many repeats a feed recognizes.
-const rememberedEvents = 8192
 
 const (
 	adviseLonger     = "Check again while the origin is busy, or watch for longer with -for."
@@ -32,7 +31,7 @@ func (e *examination) judgeIDs() Finding {
 	finding := func(v Verdict, fact, advice string) Finding { return Finding{"ids", v, fact, advice} }
 	ids, events := e.watch.ids(), eventsOf(e.watch.entries)
 	seen := fmt.Sprintf("%s in %v", plural(len(events), "event"), round(e.watch.lasted))
-	steps, mayCount := stepsOfOne(ids)
+	stepsLeft, mayCount := origin.StepsUntilCounting(ids)
 	switch {
 	case e.HasCursor:
 		return finding(OK, seen+". The transform's cursor takes the place of ids.", "")
@@ -41,7 +40,7 @@ func (e *examination) judgeIDs() Finding {
 			"To avoid that, make the origin give each event an id, and replay after Last-Event-ID.")
 	case len(ids) == 0:
 		return finding(Unknown, seen+", and no id so far.", adviseLonger)
-	case mayCount && steps >= countingSteps:
+	case mayCount && stepsLeft == 0:
 		return finding(OK, fmt.Sprintf("%s. The ids count, from %s to %s.", seen, ids[0], ids[len(ids)-1]), "")
 	}
 	return finding(OK, fmt.Sprintf("%s, with ids such as %q.", seen, ids[len(ids)-1]), "")
@@ -70,9 +69,9 @@ func (e *examination) judgeReplay() Finding {
 		return finding(OK, "With resume: none, viewers get a gap at each reconnect.", "")
 	case r == nil:
 		return finding(Unknown, "Too few events with ids came to ask for one again.", adviseLonger)
-	case r.isComplete() && r.surplus > rememberedEvents:
+	case r.isComplete() && r.surplus > origin.RememberedEvents:
 		return finding(Warning,
-			fmt.Sprintf("The origin also repeats %d earlier events. Beyond %d, viewers get them again.", r.surplus, rememberedEvents),
+			fmt.Sprintf("The origin also repeats %d earlier events. Beyond %d, viewers get them again.", r.surplus, origin.RememberedEvents),
 			"Make the origin replay only what follows Last-Event-ID.")
 	case r.isComplete() && r.surplus > 0:
 		return finding(OK, fmt.Sprintf("The origin replays, and also repeats %s, which the relay drops.", plural(r.surplus, "earlier event")), "")
@@ -110,7 +109,7 @@ func (e *examination) judgeOtherURLs() (findings []Finding) {
 		if r == nil || !e.resumes() {
 			continue
 		}
-		f := Finding{Subject: fmt.Sprintf("url %d", url+1), Advice: "Give all URLs the same events and ids, or set resume: none."}
+		f := Finding{Subject: fmt.Sprintf("url %d", url+1), Advice: "Give all URLs the same events and ids, or remove this one."}
 		switch {
 		case r.isComplete():
 			f.Verdict, f.Fact, f.Advice = OK, fmt.Sprintf("It replays after an id of url %d.", e.url+1), ""
@@ -153,7 +152,7 @@ func (e *examination) judgeMadeUp(m madeUp) (_ Verdict, consequence, advice stri
 	switch {
 	case !e.resumes():
 		return OK, "With resume: none, the relay sends no id.", ""
-	case m.isRefused() && e.isLongPoll():
+	case e.isStuckAfter(m):
 		return Warning, "A feed with such an id stays down: it gives an id up only for a stream that stays open.", e.adviseReporting()
 	case m.hasObjected():
 		return OK, "Viewers get a gap.", ""
@@ -161,24 +160,53 @@ func (e *examination) judgeMadeUp(m madeUp) (_ Verdict, consequence, advice stri
 		return Loss, "That ends the topic for good.", e.adviseReporting()
 	case m.responses == 0 && m.err != nil && isPassing:
 		return Unknown, "", "Check again."
-	case m.responses == 0 && m.err != nil, m.reaction.isEmpty:
+	case m.responses == 0 && m.err != nil, m.endedAtOnce():
 		return Warning, "A feed with such an id stays down.", e.adviseReporting()
+	case e.waitsFor(m):
+		return e.judgeWaiting()
 	case e.mayHoldBack(m.record):
 		return Unknown, "", adviseUnbuffered
 	}
 	return e.judgeAcceptance(m)
 }
 
+// mayWaitFor reports whether the origin has sent nothing after an id beyond its newest.
+func (e *examination) mayWaitFor(m madeUp) bool {
+	return !m.isOld && m.err == nil && m.isSilent(m.record) && !e.isBuffered()
+}
+
+// waitsFor reports whether it has also had events meanwhile.
+func (e *examination) waitsFor(m madeUp) bool {
+	wasBusy := e.watch.live > 0 && m.lasted >= e.telltaleSilence()
+	return e.mayWaitFor(m) && wasBusy && e.meanwhile != nil && e.hasNews(e.meanwhile)
+}
+
+// judgeWaiting is for an origin that sends nothing until its ids have passed the one in the request. So does a
+// query of a database, whose ids outlast a restart. But only ids that count can be the index into a list.
+func (e *examination) judgeWaiting() (_ Verdict, consequence, advice string) {
+	const fact = "It sent no event, although it was busy. "
+	const risk = "If its ids start again at a restart, events are lost without a gap until they pass the old ones."
+	advice = "Make the origin send an event of type freshet.gap, and then live events, after an id beyond its newest. " +
+		"If the ids come from a database and never start again, nothing is lost."
+	if _, mayCount := origin.StepsUntilCounting(e.watch.ids()); mayCount || !e.replays() {
+		return Loss, fact + risk, advice
+	}
+	return Warning, strings.TrimSpace(fact + risk + " " + e.reach), advice
+}
+
 // judgeAcceptance is for a made-up id that the origin has taken like any other.
 func (e *examination) judgeAcceptance(m madeUp) (_ Verdict, consequence, advice string) {
-	steps, mayCount := stepsOfOne(e.watch.ids())
-	otherObjected := e.objectsToUnknownID()
-	replays := e.replay != nil && e.replay.isComplete()
+	stepsLeft, mayCount := origin.StepsUntilCounting(e.watch.ids())
+	isConfirmed, _ := m.reaction.Confirmation()
+	seesSkips := mayCount && !isConfirmed
+	otherObjected, replays := e.objectsToUnknownID(), e.replays()
 	const risk = "Events that it cannot replay, after a long outage or its restart, are lost without a gap."
 	switch {
+	case replays && mayCount && e.mayWaitFor(m):
+		return Unknown, "It sent no event, but was too quiet to tell whether it waits for that id.", adviseLonger
 	case otherObjected && !m.isOld:
 		return OK, "It does report an expired id.", ""
-	case replays && mayCount && steps >= countingSteps:
+	case replays && seesSkips && stepsLeft == 0:
 		return OK, "The relay sees a loss when the ids skip or fall back, but only with the next event.",
 			"Keep the ids counting through the origin's restarts, or make it send freshet.gap for an id that it lacks."
 	case otherObjected:
@@ -186,8 +214,10 @@ func (e *examination) judgeAcceptance(m madeUp) (_ Verdict, consequence, advice 
 			"Check again once the origin has dropped old events."
 	case mayCount && e.replay != nil && e.mayHoldBack(e.replay.record):
 		return Unknown, "The relay sees a loss only if the origin replays.", adviseUnbuffered
-	case mayCount && (replays || e.replay == nil || e.replay.isTentative):
-		return Unknown, fmt.Sprintf("The relay sees a loss only if the ids count, which takes %d events to tell.", countingSteps+1), adviseLonger
+	case seesSkips && (replays || e.replay == nil || e.replay.isTentative):
+		return Unknown, fmt.Sprintf("The relay sees a loss only if the ids count, which takes %s to tell.", plural(stepsLeft, "more event")), adviseLonger
+	case replays:
+		return Warning, e.reach + " " + risk, "Keep its history through restarts, and for longer than any outage. " + e.adviseReporting()
 	}
 	return Loss, risk, e.adviseReporting()
 }
@@ -200,14 +230,21 @@ func (e *examination) adviseReporting() string {
 	if e.isLongPoll() {
 		how = "send an event of type freshet.gap, and its newest id,"
 	}
-	return fmt.Sprintf("Make the origin %s when it cannot replay after an id. Otherwise set resume: none.", how)
+	advice := fmt.Sprintf("Make the origin %s when it cannot replay after an id.", how)
+	if e.replays() { // resume: none would lose events at every reconnect
+		return advice
+	}
+	return advice + " Otherwise set resume: none."
+}
+
+// isStuckAfter reports whether a feed would keep an id that the origin refuses.
+func (e *examination) isStuckAfter(m madeUp) bool {
+	isRefusal, isAmbiguous := m.reaction.Refusal()
+	return isRefusal && isAmbiguous && e.isLongPoll()
 }
 
 func (e *examination) objectsToUnknownID() bool {
-	return slices.ContainsFunc(e.unknown, func(m madeUp) bool {
-		isStuck := m.isRefused() && e.isLongPoll()
-		return m.hasObjected() && !isStuck
-	})
+	return slices.ContainsFunc(e.unknown, func(m madeUp) bool { return m.hasObjected() && !e.isStuckAfter(m) })
 }
 
 // describe says what an origin did with an id.
@@ -215,11 +252,11 @@ func describe(r *record) string {
 	switch status := statusOf(r.err); {
 	case r.reaction.sentGap:
 		return "sent freshet.gap"
-	case r.reaction.resumedAt != "":
-		return "named another id in the response header " + r.reaction.resumedAt
-	case r.reaction.isEmpty && r.reaction.hasRetry:
+	case r.resumedElsewhere():
+		return "named another id in its response's Last-Event-ID"
+	case r.endedAtOnce() && (r.reaction.HasRetry || r.reaction.Header.Get("Retry-After") != ""):
 		return "ended its response at once, asking for a retry"
-	case r.reaction.isEmpty:
+	case r.endedAtOnce():
 		return "ended its response at once"
 	case r.responses > 0:
 		return "served a stream, and reported nothing"

@@ -6,11 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"freshet/origin"
 	"freshet/origin/sse"
 )
-
-// minHold is how long a long poll must hold a request without events, or the feed backs off.
-const minHold = 10 * time.Second
 
 type topicKey struct{ topic, key string }
 
@@ -53,8 +51,13 @@ func (e *examination) judgeValues() Finding {
 	watched, opening := e.Items(eventsOf(e.watch.entries)), e.Items(eventsOf(e.fresh.opening()))
 	known := keysOf(watched)
 	missing := e.countMissing(known, e.fresh.entries)
-	const advice = "Make the origin send its newest id and all current values when a connection begins without a usable id."
+	advice := "Make the origin send its newest id and all current values when a connection begins without a usable id."
+	if e.maySetSnapshotURL() {
+		advice += " Or set snapshot_url."
+	}
 	switch {
+	case e.Feed.SnapshotURL != "":
+		return finding(OK, "The feed loads them from snapshot_url.", "")
 	case e.fresh.err != nil && e.fresh.responses == 0:
 		return finding(Unknown, fmt.Sprintf("On a new connection, the origin %s.", describe(e.fresh)), "Check again.")
 	case len(watched) == 0 && len(eventsOf(e.watch.entries)) > 0:
@@ -89,7 +92,7 @@ func (e *examination) judgeSilence() Finding {
 			fmt.Sprintf("Set event_timeout: %v or more, above the longest pause between events.", twice(p.eventPause)))
 	case e.watch.emptyEnds > 1:
 		return finding(Warning, fmt.Sprintf("%d responses ended soon, without an event. The feed would back off, and count as down.", e.watch.emptyEnds),
-			fmt.Sprintf("Make the origin hold a request for at least %v when it has no event.", minHold))
+			fmt.Sprintf("Make the origin hold a request for at least %v when it has no event.", origin.LastingTime))
 	case e.watch.err != nil:
 		return finding(Warning, fmt.Sprintf("The stream ended within %v, and the next request failed (%v).", round(e.watch.lasted), e.watch.err),
 			"Make the origin keep its stream open, or accept the next request.")
@@ -121,7 +124,7 @@ func (e *examination) judgeBuffering() Finding {
 		return finding(Warning, fmt.Sprintf("The events look buffered. They came in bursts, up to %v apart, and are late without a mark.", round(p.eventPause)),
 			e.adviseFlushing())
 	case e.watch.responses == 0:
-		return finding(Unknown, "Not even the response's header came. A proxy such as nginx may be holding it back.", e.adviseFlushing())
+		return finding(Unknown, "Not even the response's header came. The origin may send it only with the first bytes, or a proxy such as nginx may be holding it back.", e.adviseFlushing())
 	case e.watch.live == 0 && e.watch.isGzip && p.comments == 0:
 		return finding(Unknown, "The response is compressed, and no event came after its start. A compressor may be holding them back.",
 			e.adviseFlushing())

@@ -4,21 +4,19 @@ import (
 	"fmt"
 	"time"
 
+	"freshet/origin"
 	"freshet/origin/sse"
 )
-
-// replayQuiet is the pause after which a template takes a replay as over, as in origin.Source.FollowFrom.
-const replayQuiet = 30 * time.Millisecond
 
 // judgeFirstResponse has a finding only for a template that would serve its first viewers before the origin's
 // replay or values have come.
 func (e *examination) judgeFirstResponse() []Finding {
 	pause := max(e.pauseBeforeReplay(), e.pauseBeforeValues())
-	if e.Feed.Template == "" || pause <= replayQuiet || e.isBuffered() {
+	if e.Feed.Template == "" || pause <= origin.ReplayQuiet || e.isBuffered() {
 		return nil
 	}
 	fact := fmt.Sprintf("Earlier events came after a pause of %v, and a template waits %v for them. "+
-		"The first response after a topic opens can be old or empty, without a mark.", pause.Round(time.Millisecond), replayQuiet)
+		"The first response after a topic opens can be old or empty, without a mark.", pause.Round(time.Millisecond), origin.ReplayQuiet)
 	return []Finding{{"first response", Warning, fact, "Make the origin load its replay or values before it sends the header."}}
 }
 

@@ -2,46 +2,31 @@ package feedcheck
 
 import (
 	"context"
-	"net/http"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
+
+	"freshet/origin"
 )
-
-// countingSteps is how many steps of one make a feed take ids for a count.
-const countingSteps = 16
-
-// refusals are the statuses after which a feed gives up its id, with a gap.
-var refusals = []int{
-	http.StatusBadRequest, http.StatusNotFound, http.StatusGone, http.StatusPreconditionFailed,
-	http.StatusRequestedRangeNotSatisfiable, http.StatusUnprocessableEntity,
-}
 
 // isRefused reports whether a feed would take the first response for a refusal of its id.
 func (r *record) isRefused() bool {
-	if r.responses == 0 {
-		return slices.Contains(refusals, statusOf(r.err))
-	}
-	return r.reaction.isEmpty && !r.reaction.hasRetry
+	isRefusal, _ := r.reaction.Refusal()
+	return isRefusal
+}
+
+// endedAtOnce reports whether the first response was empty, and too short for a long poll without news.
+func (r *record) endedAtOnce() bool { return r.reaction.IsEmpty && r.reaction.Took < heldAfter }
+
+func (r *record) resumedElsewhere() bool {
+	_, isElsewhere := r.reaction.Confirmation()
+	return isElsewhere
 }
 
 // hasObjected reports whether the origin has responded to an id in a way that gives viewers a gap.
 func (r *record) hasObjected() bool {
-	return r.reaction.sentGap || r.reaction.resumedAt != "" || r.isRefused()
-}
-
-// stepsOfOne returns how often ids rise by one. ok is false if they ever do anything else.
-func stepsOfOne(ids []string) (steps int, ok bool) {
-	var previous uint64
-	for i, id := range ids {
-		n, err := strconv.ParseUint(id, 10, 64)
-		if err != nil || i > 0 && n != previous+1 {
-			return 0, false
-		}
-		previous = n
-	}
-	return max(len(ids)-1, 0), len(ids) > 0
+	return r.reaction.sentGap || r.resumedElsewhere() || r.isRefused()
 }
 
 // A madeUp is a probe that has resumed after an id that the origin has not sent.
@@ -51,20 +36,61 @@ type madeUp struct {
 	isOld bool // it looks expired. Otherwise it looks like one from before the ids started again
 }
 
-// probeUnknownIDs tries an old id, and one beyond the newest.
+// probeUnknownIDs tries an id beyond the newest, and an old one. In between, it asks for what the origin has
+// sent to others during the first.
 func (e *examination) probeUnknownIDs(ctx context.Context) {
 	ids := e.watch.ids()
 	if len(ids) == 0 {
 		return
 	}
-	old, future := makeUpIDs(ids[len(ids)-1])
-	for _, m := range []madeUp{{id: old, isOld: true}, {id: future}} {
-		m.record = e.probe(ctx, e.url, m.id, unknownWait+e.latency(), (*record).hasObjected)
-		isKnown := slices.Contains(ids, m.id) || slices.Contains(m.ids(), m.id)
+	newest := ids[len(ids)-1]
+	oldID, futureID := makeUpIDs(newest)
+	old, future := madeUp{id: oldID, isOld: true}, madeUp{id: futureID}
+
+	began, wait := time.Now(), unknownWait
+	if _, mayCount := origin.StepsUntilCounting(ids); mayCount && e.replays() && !e.isBuffered() { // see judgeWaiting
+		wait = min(max(e.telltaleSilence(), unknownWait), maxFutureWait)
+	}
+	future.record = e.probe(ctx, e.url, future.id, wait+e.latency(), func(r *record) bool {
+		return r.hasObjected() || time.Since(began) >= unknownWait && !future.isSilent(r)
+	})
+	if e.replays() || !e.isLongPoll() { // otherwise no finding needs it
+		e.meanwhile = e.probe(ctx, e.url, newest, heldAfter+e.latency(), func(r *record) bool {
+			return r.hasObjected() || e.hasNews(r)
+		})
+	}
+	old.record = e.probe(ctx, e.url, old.id, unknownWait+e.latency(), (*record).hasObjected)
+
+	for _, m := range []madeUp{old, future} {
+		isKnown := slices.Contains(ids, m.id) || m.isOld && slices.Contains(m.ids(), m.id)
 		if !isKnown {
 			e.unknown = append(e.unknown, m)
 		}
 	}
+}
+
+// isSilent reports whether a probe has brought no id of the origin's. Heartbeats and greetings have none.
+func (m madeUp) isSilent(r *record) bool {
+	return !slices.ContainsFunc(r.entries, func(e entry) bool { return e.ID != "" && e.ID != m.id })
+}
+
+// telltaleSilence returns a time without ids that would be unlike the watch.
+func (e *examination) telltaleSilence() time.Duration {
+	const margin = 2
+	var last, longest time.Duration
+	for _, got := range e.watch.entries {
+		if got.ID != "" {
+			longest, last = max(longest, got.delay-last), got.delay
+		}
+	}
+	return margin * max(longest, e.watch.lasted-e.watch.latency-last)
+}
+
+// hasNews reports whether a probe has ids that are newer than the watch.
+func (e *examination) hasNews(r *record) bool {
+	const enough = 2 // one may have come just before or after the time in question
+	ids, watched := r.ids(), e.watch.ids()
+	return len(ids)-1-slices.Index(ids, watched[len(watched)-1]) >= enough
 }
 
 var numberLike = regexp.MustCompile(`[[:alnum:]]*[0-9][[:alnum:]]*`)

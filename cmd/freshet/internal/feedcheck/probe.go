@@ -5,12 +5,14 @@ import (
 	"cmp"
 	"compress/gzip"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"freshet/origin"
 	"freshet/origin/sse"
 )
 
@@ -24,6 +26,9 @@ const (
 	// without events.
 	connectPause = 100 * time.Millisecond
 	emptyPause   = time.Second
+
+	// What comes within atOnce was sent together.
+	atOnce = 50 * time.Millisecond
 
 	// A probe ends early with so much.
 	maxEntries = 20_000
@@ -46,6 +51,7 @@ type record struct {
 	stayedOpen bool     // a response has, for a second after its header
 	emptyEnds  int      // responses that have ended soon, without an event
 	pulse      pulse
+	course     course
 }
 
 // An entry is an event, or an id without one.
@@ -62,12 +68,10 @@ func (e entry) is(event sse.Event) bool {
 	return e.isEvent && e.ID == event.ID && hasSameContent
 }
 
-// A reaction is how an origin has said that it cannot resume after an id.
+// A reaction is the first response to an id.
 type reaction struct {
-	sentGap   bool
-	resumedAt string // the response header that names another id; "" = none does
-	isEmpty   bool   // the first response has ended within a second, without an event
-	hasRetry  bool   // but with retry or Retry-After
+	origin.Resumption
+	sentGap bool
 }
 
 // probe follows the stream after an id as a feed would, through the responses of a long poll. It ends
@@ -77,6 +81,7 @@ func (e *examination) probe(ctx context.Context, url int, after string, limit ti
 	ctx, stop := context.WithTimeout(ctx, limit)
 	defer stop()
 	r := &record{began: time.Now()}
+	r.reaction.After = after
 	r.pulse.begin(r.began)
 	for ctx.Err() == nil {
 		s := &stream{record: r, after: after, skip: e.Feed.Skip, askedAt: time.Now()}
@@ -85,8 +90,7 @@ func (e *examination) probe(ctx context.Context, url int, after string, limit ti
 		before := len(r.entries)
 		err := e.Connect(ctx, url, after, func(response *http.Response) {
 			s.read(ctx, response, func() {
-				isFull := len(r.entries) >= maxEntries || r.bytes >= maxBytes
-				if isFull || isDone != nil && isDone(r) {
+				if r.isFull() || isDone != nil && isDone(r) {
 					stop()
 				}
 			})
@@ -94,6 +98,9 @@ func (e *examination) probe(ctx context.Context, url int, after string, limit ti
 		r.pulse.hear(time.Now())
 		if err != nil && ctx.Err() == nil {
 			r.err = err
+			if r.responses == 0 {
+				r.reaction.Err = err
+			}
 			break
 		}
 		if isDone != nil && isDone(r) {
@@ -112,6 +119,8 @@ func (e *examination) probe(ctx context.Context, url int, after string, limit ti
 	return r
 }
 
+func (r *record) isFull() bool { return len(r.entries) >= maxEntries || r.bytes >= maxBytes }
+
 func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -129,6 +138,7 @@ type stream struct {
 
 	openingEnds time.Time // zero = the response has no opening
 	events      int
+	firstEvent  time.Time     // zero = none has come
 	lastText    time.Time     // when the header or the last chunk came
 	pause       time.Duration // see entry
 }
@@ -147,32 +157,34 @@ func (s *stream) read(ctx context.Context, response *http.Response, progressed f
 		var n int
 		n, err = body.Read(chunk)
 		s.take(chunk[:n])
+		if isFirst && n > 0 {
+			s.course.noteStart(time.Since(openedAt), s.events)
+		}
 		progressed()
 	}
 	s.pulse.end(time.Now())
 	s.stayedOpen = s.stayedOpen || time.Since(openedAt) >= time.Second
-	if ctx.Err() != nil || s.events > 0 {
+	if ctx.Err() != nil {
 		return
 	}
-	if time.Since(s.askedAt) < minHold {
+	s.course.noteEnd(openedAt, s.firstEvent)
+	if s.events > 0 {
+		return
+	}
+	if time.Since(s.askedAt) < origin.LastingTime {
 		s.emptyEnds++
 	}
-	if isFirst && time.Since(openedAt) < time.Second && s.latency < heldAfter {
-		_, hasRetry := s.decoder.Retry()
-		s.reaction.isEmpty = true
-		s.reaction.hasRetry = hasRetry || response.Header.Get("Retry-After") != ""
+	if isFirst {
+		s.reaction.IsEmpty = errors.Is(err, io.EOF) && s.decoder.LastEventID() == s.after
+		s.reaction.Took = time.Since(s.askedAt)
+		_, s.reaction.HasRetry = s.decoder.Retry()
 	}
 }
 
 func (s *stream) takeFirstHeader(header http.Header) {
-	s.latency = time.Since(s.askedAt)
+	s.latency, s.reaction.Header = time.Since(s.askedAt), header
 	if s.latency < heldAfter {
 		s.openingEnds = time.Now().Add(openingTime)
-	}
-	for _, name := range []string{"Last-Event-ID", "Mercure-Last-Event-ID"} {
-		if id := header.Get(name); id != "" && id != s.after {
-			s.reaction.resumedAt = name
-		}
 	}
 }
 
@@ -200,6 +212,7 @@ func (s *stream) take(chunk []byte) {
 	s.decoder.Feed(chunk)
 	for event := (sse.Event{}); s.decoder.Next(&event); {
 		s.events++
+		s.firstEvent = cmp.Or(s.firstEvent, now)
 		s.reaction.sentGap = s.reaction.sentGap || event.Type == sse.TypeGap && s.responses == 1
 		isSkipped := slices.Contains(s.skip, cmp.Or(event.Type, "message"))
 		if !event.Control() && !isSkipped {

@@ -2,7 +2,9 @@ package feedcheck
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"freshet/origin/sse"
 )
@@ -45,6 +47,46 @@ func (e *examination) probeReplay(ctx context.Context) {
 			e.others[url] = ask(url)
 		}
 	}
+}
+
+func (e *examination) replays() bool { return e.replay != nil && e.replay.isComplete() }
+
+// probeReach says how far back a replay has worked: after the old id, or else after the first one of the watch.
+func (e *examination) probeReach(ctx context.Context) string {
+	const format = "Its replay reached back at least %s, to the id %q."
+	events := eventsOf(e.watch.entries)
+	for _, m := range e.unknown {
+		if !m.isOld || len(m.ids()) == 0 {
+			continue
+		}
+		reach := slices.IndexFunc(m.entries, func(got entry) bool { return got.is(events[len(events)-1]) }) + 1
+		if reach == 0 && m.isFull() && !e.watch.isFull() {
+			reach = len(m.entries) // it has not got to the present
+		}
+		if reach > e.watch.live { // fewer may be current values
+			return fmt.Sprintf(format, plural(reach, "event"), m.ids()[0])
+		}
+	}
+	recent := fmt.Sprintf(format, plural(len(e.replay.wanted), "event"), e.replay.after)
+	live := e.watch.entries[len(e.watch.opening()):]
+	first := slices.IndexFunc(live, func(got entry) bool { return got.ID != "" })
+	if first < 0 {
+		return recent
+	}
+	later := slices.DeleteFunc(eventsOf(live[first+1:]), func(event sse.Event) bool { return event.ID == "" })
+	if len(later) <= len(e.replay.wanted) {
+		return recent
+	}
+	age := (time.Since(e.watch.began) - e.watch.latency - live[first].delay).Truncate(time.Second)
+	far := replay{after: live[first].ID, wanted: later[:min(len(later), replaySpan)]}
+	far.record = e.probe(ctx, e.url, far.after, replayWait+e.latency(), far.follow)
+	switch {
+	case far.isComplete():
+		return fmt.Sprintf(format, fmt.Sprintf("%s and %v", plural(len(later), "event"), age), far.after)
+	case far.err != nil:
+		return recent
+	}
+	return fmt.Sprintf("%s It did not reach back %v.", recent, age)
 }
 
 // planReplay chooses the id to resume after: if possible, not one in the middle of the opening.

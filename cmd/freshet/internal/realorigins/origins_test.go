@@ -29,6 +29,7 @@ var origins = []struct {
 	newServer func(*testing.T) *server
 	want      outcomes
 	loss      string // the subject under which "feed check" reports one; "" = it passes
+	warning   string // the subject under which it only warns of one, since the origin replays
 	history   int    // events; 0 = the constant
 	settings  string // of its feed
 }{
@@ -36,7 +37,7 @@ var origins = []struct {
 	{name: "sse-starlette", newServer: starletteServer, want: alwaysGap},
 	{name: "NestJS", newServer: nodeServer("nest.js", "@nestjs/core"), want: alwaysGap, loss: "replay"},
 	{name: "Hono", newServer: nodeServer("hono.js", "hono"), want: outcomes{unknowable, unknowable, unknowable, gap}, loss: "replay"},
-	{name: "nchan", newServer: nchanServer, want: outcomes{exact, exact, unknowable, unknowable}, loss: "unknown id"},
+	{name: "nchan", newServer: nchanServer, want: outcomes{exact, exact, unknowable, unknowable}, warning: "unknown id"},
 	{name: "Mercure", newServer: mercureServer, want: outcomes{exact, exact, gap, exact}},
 	{name: "r3labs", newServer: r3labsServer, want: outcomes{exact, exact, gap, gap}},
 	{name: "go-sse", newServer: goSSEServer, want: outcomes{exact, exact, gap, gap}},
@@ -52,7 +53,7 @@ func TestRealOrigins(t *testing.T) {
 			t.Parallel()
 			m := newMatchday(t, o.newServer(t), o.settings)
 			m.play(o.want, max(o.history, history))
-			m.wantCheck(o.loss)
+			m.wantCheck(o.loss, o.warning)
 		})
 		if o.want.longOutage != unknowable {
 			continue
@@ -61,7 +62,7 @@ func TestRealOrigins(t *testing.T) {
 			t.Parallel()
 			m := newMatchday(t, o.newServer(t), "resume: none")
 			m.play(alwaysGap, history)
-			m.wantCheck("")
+			m.wantCheck("", "")
 		})
 	}
 }
@@ -200,7 +201,7 @@ func (m *matchday) outage(name string, want outcome, begin, afterGoal func()) {
 }
 
 // wantCheck runs "freshet feed check" while the origin is busy.
-func (m *matchday) wantCheck(loss string) {
+func (m *matchday) wantCheck(loss, warning string) {
 	_ = m.other.Kill() // Hono's ids count only with one client
 	cmd := freshet(m.t, "feed", "check", "-for", "4s", writeFile(m.t, m.feed))
 	report := make(chan []byte, 1)
@@ -220,5 +221,7 @@ func (m *matchday) wantCheck(loss string) {
 		m.t.Errorf("feed check exited with %d, want 0", status)
 	case loss != "" && (status != 1 || !reportsLoss):
 		m.t.Errorf("feed check exited with %d, want 1 and a loss under %q", status, loss)
+	case warning != "" && !regexp.MustCompile(`(?m)^`+warning+` +warning`).Match(out):
+		m.t.Errorf("feed check has no warning under %q", warning)
 	}
 }
