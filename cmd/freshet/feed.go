@@ -39,9 +39,10 @@ stream it has the type "fetch".
 
 "check" examines the origin of an SSE feed for about a minute, on one connection at a time: its
 ids, its replay, what it does with an unknown id, whether a connection begins with current values,
-its silences and buffering. Each finding names the setting or the change at the origin that fixes
-it. What too few events leave open is reported as unknown. The exit status is 1 if viewers could
-lose events without a gap, or if the origin serves no stream.`,
+its silences and buffering, and the feed's snapshot_url. Each finding names the setting or the
+change at the origin that fixes it. What too few events leave open is reported as unknown. The exit
+status is 1 if it finds that viewers could lose events without a gap, or if the origin serves no
+stream.`,
 	Define: func(flags *flag.FlagSet) cli.Action {
 		var o feedOptions
 		flags.StringVar(&o.file, "config", "", "configuration `FILE` (or FRESHET_CONFIG)")

@@ -58,7 +58,7 @@ func TestRealOrigins(t *testing.T) {
 		if o.want.longOutage != unknowable {
 			continue
 		}
-		t.Run(o.name+" with the advice of feed check", func(t *testing.T) {
+		t.Run(o.name+" without resuming", func(t *testing.T) {
 			t.Parallel()
 			m := newMatchday(t, o.newServer(t), "resume: none")
 			m.play(alwaysGap, history)
