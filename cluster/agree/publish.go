@@ -145,6 +145,12 @@ func (b *outbox) nextBatch(events int, lim Limits) (parts [][]Entry, more bool) 
 	return parts, false
 }
 
+// A feed may always have so much on its way, or a very short log would carry only a few events a second.
+const (
+	minWindowEvents = 256
+	minWindowBytes  = 64 << 10
+)
+
 // feedFillsWindow reports whether a feed has about half of what a log keeps on its way. Batches can arrive at
 // once, and more would lap subscribers. Unlike a publisher, the feed's origin cannot be told to pace itself.
 func (b *outbox) feedFillsWindow(lim Limits) bool {
@@ -159,6 +165,9 @@ func (b *outbox) feedFillsWindow(lim Limits) bool {
 				size += part[i].size()
 			}
 		}
+	}
+	if count < minWindowEvents && size < minWindowBytes {
+		return false
 	}
 	return lim.Events > 0 && 8*count > 3*lim.Events || lim.Bytes > 0 && 8*size > 3*lim.Bytes
 }
