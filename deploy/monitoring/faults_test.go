@@ -200,6 +200,38 @@ var allFaults = []fault{
 		s.view(mirror, "late", "")
 		return []string{mirror.URL("admin")}
 	}},
+	{"freshet-distant", []string{"FreshetDeliveriesLate"}, func(s *scene) []string {
+		upstream := s.relay()
+		s.every(100*time.Millisecond, func() { s.publish(upstream, "late") })
+		target, _ := url.Parse(upstream.URL("plain"))
+		forward := httputil.NewSingleHostReverseProxy(target)
+		forward.ErrorLog = log.New(io.Discard, "", 0)
+		forward.ModifyResponse = func(res *http.Response) error {
+			if res.Request.URL.Path == "/events/late" {
+				res.Body = delayed(res.Body, 7*time.Second)
+			}
+			return nil
+		}
+		proxy := httptest.NewServer(forward)
+		s.t.Cleanup(func() { proxy.CloseClientConnections(); proxy.Close() })
+		mirror := stage.Relay(s.t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "mirror.of="+proxy.URL)
+		s.view(mirror, "late", "")
+		return []string{mirror.URL("admin")}
+	}},
+	{"freshet-flooded", []string{"FreshetFeedBehind"}, func(s *scene) []string {
+		flood := strings.Repeat("data: x\n\n", 10_000)
+		relay := s.relay("-feed", s.origin(0, func() string { return flood })+"=flood")
+		s.every(time.Millisecond, func() { // it gets little of the CPU
+			_ = relay.Signal(syscall.SIGSTOP)
+			time.Sleep(600 * time.Millisecond)
+			_ = relay.Signal(syscall.SIGCONT)
+			time.Sleep(40 * time.Millisecond)
+		})
+		return []string{relay.URL("admin")}
+	}},
+	{"freshet-yesterday", []string{"FreshetOriginLate"}, func(s *scene) []string {
+		return []string{s.relay("-feed=[" + s.timedFeed(time.Minute) + "]").URL("admin")}
+	}},
 	{"freshet-old", []string{"FreshetCertificateExpires", "FreshetCertificateReloadFailed"}, func(s *scene) []string {
 		pem := stage.Certificate(s.t, 72*time.Hour)
 		relay := s.relay("-public", "127.0.0.1:0", "-set", "tls.cert="+pem, "-set", "tls.key="+pem)
@@ -224,11 +256,61 @@ func (b *stallingBody) Read(p []byte) (int, error) {
 	return b.ReadCloser.Read(p)
 }
 
+// delayed returns a body whose delay grows to a limit, by half of the time that passes.
+func delayed(body io.ReadCloser, limit time.Duration) io.ReadCloser {
+	type chunk struct {
+		data []byte
+		due  time.Time
+	}
+	began, chunks := time.Now(), make(chan chunk, 10_000)
+	go func() {
+		defer close(chunks)
+		defer body.Close()
+		for {
+			data := make([]byte, 4096)
+			n, err := body.Read(data)
+			if err != nil {
+				return
+			}
+			chunks <- chunk{data[:n], time.Now().Add(min(time.Since(began)/2, limit))}
+		}
+	}()
+	r, w := io.Pipe()
+	go func() {
+		defer w.Close()
+		for c := range chunks {
+			time.Sleep(time.Until(c.due))
+			_, _ = w.Write(c.data) // after an error, the body ends too
+		}
+	}()
+	return r
+}
+
+// origin returns the URL of a stream that sends a text at each interval.
+func (s *scene) origin(interval time.Duration, text func() string) string {
+	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/event-stream")
+		for ; ; time.Sleep(interval) {
+			if _, err := io.WriteString(w, text()); err != nil || http.NewResponseController(w).Flush() != nil {
+				return
+			}
+		}
+	}))
+	s.t.Cleanup(origin.Close)
+	return origin.URL
+}
+
+// timedFeed returns the settings of a feed whose events are of that age.
+func (s *scene) timedFeed(age time.Duration) string {
+	event := func() string { return fmt.Sprintf("data: {\"time\":%d}\n\n", time.Now().Add(-age).UnixMilli()) }
+	return fmt.Sprintf(`{url: %q, topic: timed, event_time: "{time}"}`, s.origin(200*time.Millisecond, event))
+}
+
 // faults starts the relays of all jobs, and returns their admin listeners.
 func faults(t *testing.T) map[string][]string {
 	s := newScene(t)
 	one := s.member("one", "", "-public", "127.0.0.1:0", "-self-signed")
-	feed := "-feed=" + one.URL("plain") + "/events/busy=copy"
+	feed := fmt.Sprintf(`-feed=[{url: "%s/events/busy", topic: copy}, %s]`, one.URL("plain"), s.timedFeed(0))
 	two := s.relay(feed, "-set", "views=[{match: copy, prefix: again/}]", "-set", "history.dir="+t.TempDir())
 	mirror := stage.Relay(t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "mirror.of="+one.URL("plain"))
 	three := s.member("three", one.URL("gossip"))
