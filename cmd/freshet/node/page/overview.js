@@ -79,6 +79,7 @@ function showCharts(relays) {
   draw("deliveries", sum(deliveryRate));
   const timed = sum(r => increase(r.before.timed, r.now.timed));
   draw("delay", timed ? 1000 * sum(r => increase(r.before.delay, r.now.delay)) / timed : charts.delay.at(-1) ?? 0);
+  if (!timed) $("delay").textContent = "–";
 }
 
 /** @param {string} id @param {number} value */
@@ -91,13 +92,19 @@ function draw(id, value) {
   $(`${id}Line`).setAttribute("d", `M-9 99 ${points.join(" ")} H909 V99 Z`); // closed outside the view box
 }
 
+/** It warns where FreshetOriginLate does. @param {number | undefined} seconds */
+function eventDelayCell(seconds) {
+  if (seconds === undefined) return "–";
+  return seconds > 10 ? pill(duration(seconds), "warning") : duration(seconds);
+}
+
 /** @param {Relay[]} relays */
 function showFeeds(relays) {
   const feeds = relays.flatMap(r => (r.now.feeds ?? []).map(f => ({ ...f, relay: r.name })))
     .sort((a, b) => Number(a.status === "up") - Number(b.status === "up") || a.feed.localeCompare(b.feed));
   $("feedsSection").hidden = feeds.length === 0;
   table("feeds", ["Feed", "Lag", "Event delay", "On-demand topics", "Relay", "Status"], feeds.map(f => [
-    f.feed, duration(f.lag), f.event_delay === undefined ? "–" : duration(f.event_delay), f.topics ? number(f.topics) : "–", f.relay,
+    f.feed, duration(f.lag), eventDelayCell(f.event_delay), f.topics ? number(f.topics) : "–", f.relay,
     f.status ? pill(f.status, f.status === "up" ? "good" : f.status === "down" ? "bad" : "warning") : "–",
   ]));
 }
