@@ -17,6 +17,9 @@ const (
 	causeLag           // its messages have waited too long. That has lasted already, so viewers are told at once
 )
 
+// lateAfter is how long a message has waited when causeLag begins. The outage counts from its arrival.
+const lateAfter = 5 * time.Second
+
 func causeOf(failure error) cause {
 	var silent interface{ Silent() bool }
 	var late interface{ Late() bool }
@@ -42,6 +45,9 @@ func (o *outages) noteHealth(failure error, scopes ...scope) {
 	for _, s := range scopes {
 		if why == causeLag && o.causes[s] != causeLag {
 			o.hurry(s)
+			if _, isReported := o.leases[s]; !isReported && time.Since(o.pulled[s]) < lateAfter {
+				o.pulled[s] = time.Now().Add(-lateAfter)
+			}
 		}
 		if why == causeFailure {
 			delete(o.causes, s)

@@ -56,3 +56,18 @@ func TestPausedRelayDelaysAFirstResponseByTwoRounds(t *testing.T) {
 		}
 	})
 }
+
+type lateFailure struct{ error }
+
+func (lateFailure) Late() bool { return true }
+
+func TestLateFeedIsDownSinceItsOldestMessageCame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, s := &outages{display: noDisplay{}}, scope{"f", "t"}
+		o.noteHealth(nil, s)
+		o.noteHealth(lateFailure{}, s)
+		if age := time.Since(o.since(s)); age != 5*time.Second || o.down() != 1 {
+			t.Errorf("%v scopes are down, since %v", o.down(), age)
+		}
+	})
+}

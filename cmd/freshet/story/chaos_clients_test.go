@@ -38,11 +38,15 @@ func (c *chaos) startClients() (check func()) {
 	}
 	for i, topic := range topics {
 		ambiguous := c.partition != nil && (topic == namedTopic || topic == fedTopic)
+		notice := outageNotice
+		if topic == fedTopic {
+			notice = lateNotice
+		}
 		for k, r := range c.relays {
 			for _, how := range []manner{manners[k%2], manners[2+k%2]} {
 				how.dial = c.dial
 				c.watchers[topic] = append(c.watchers[topic], watch(c.t, topic+"@"+r.name+"/"+how.name, topic, how, func() string { return c.at(r) }, func(w *watcher) {
-					w.mergeGaps = ambiguous
+					w.mergeGaps, w.notice = ambiguous, notice
 				}))
 			}
 		}
@@ -51,7 +55,7 @@ func (c *chaos) startClients() (check func()) {
 			how.dial = c.dial
 			c.watchers[topic] = append(c.watchers[topic], watch(c.t, topic+"/hopper/"+how.name, topic, how, func() string { return c.near(home) }, func(w *watcher) {
 				w.hop = time.Duration(150+rand.IntN(250)) * time.Millisecond
-				w.home = home.name
+				w.home, w.notice = home.name, notice
 				// An origin's id does not say which side of a partition the client has seen.
 				w.again, w.mergeGaps = ambiguous, ambiguous
 			}))
@@ -61,7 +65,7 @@ func (c *chaos) startClients() (check func()) {
 		how := manner{http2: i%2 == 0, dial: c.dial}
 		c.watchers[topic] = append(c.watchers[topic], watch(c.t, topic+"/hopper/beside "+beside, topic, how, func() string { return c.near(home) }, func(w *watcher) {
 			w.hop, w.home, w.beside = 300*time.Millisecond, home.name, beside
-			w.mergeGaps = ambiguous
+			w.mergeGaps, w.notice = ambiguous, notice
 		}))
 	}
 	return c.checkTranscripts

@@ -12,6 +12,7 @@ import (
 // How long an outage lasts before subscribers are told. On a busy machine, any fault of a story can last that long.
 const (
 	outageNotice   = 10 * time.Second // without a feed, or without a path to the topic's owner
+	lateNotice     = 5 * time.Second  // with a feed whose commits wait, as in a partition
 	templateNotice = 3 * time.Second  // without the first answer of a template's origin
 )
 
