@@ -124,6 +124,9 @@ func (p *pull) deliver(ctx context.Context, e *sse.Event, original []byte) error
 		metrics.repeats.Inc()
 		return nil
 	}
+	if err := p.noteIncrement(ctx, e); err != nil {
+		return err
+	}
 	p.add(topic, *e)
 	p.noteTime(original)
 	return nil

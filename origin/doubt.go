@@ -28,9 +28,8 @@ func (b *batch) doubt(topic, key string) {
 // each key's newest event, so later subscribers lack the rest.
 func (p *pull) isBareChange(ctx context.Context, e *sse.Event) (bool, error) {
 	s := p.source
-	passesChanges := s.Snapshot != "" && s.Updates == "" && s.Transform == nil
 	setsKey := e.Key != "" && !e.Remove
-	if !passesChanges || !setsKey {
+	if !s.passesChanges() || !setsKey {
 		return false, nil
 	}
 	topic := p.address(e)
@@ -46,6 +45,11 @@ func (p *pull) isBareChange(ctx context.Context, e *sse.Event) (bool, error) {
 	}
 	whole, _, err := p.baseOf(ctx, topic, e.Key)
 	return whole.Outdated || lacksMember(whole.Data, e.Data), err
+}
+
+// passesChanges reports whether the events after a snapshot may be increments, which the relay does not merge.
+func (s *Source) passesChanges() bool {
+	return s.Snapshot != "" && s.Updates == "" && s.Transform == nil
 }
 
 // noteSharing reports whether another feed writes to a topic, and remembers that for isBareChange.

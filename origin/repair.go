@@ -3,10 +3,13 @@ package origin
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"freshet/origin/sse"
+	"freshet/ringbuf"
 )
 
 // With Source.SnapshotURL, a pull repairs the state of its topics at its start and after each loss:
@@ -18,7 +21,8 @@ import (
 // changes no key that the stream has set or removed since the loss.
 //
 // Between a gap that outdates no value and the differences, old values have no mark. So the pull saves no place
-// meanwhile, and a successor finds the loss again.
+// meanwhile, and a successor finds the loss again. Since an origin may not repeat its own gap, a successor also
+// requests a response if a log has such a gap.
 //
 // This file has the order of those steps. repair_request.go gets a response, and repair_apply.go commits it.
 
@@ -38,9 +42,10 @@ type repair struct {
 	streamed streamedKeys
 	response *response // it counts, and is not committed yet; nil = none
 
-	stage      repairStage
-	round      uint64 // of the last gap that outdated no value
-	isApplying bool
+	stage       repairStage
+	round       uint64 // of the last gap that outdated no value
+	isApplying  bool
+	isResending bool // repeats are being published again; see yieldToResponse
 
 	hasStarted bool            // the pull has looked at its topics
 	partial    []string        // those that were partial then, until the first response
@@ -225,6 +230,9 @@ func (p *pull) startRepair(ctx context.Context) error {
 	}
 	if !p.losses.begun || !hasValues || len(r.partial)+len(blank) > 0 {
 		r.noteGap("", time.Now())
+	} else if slices.ContainsFunc(states, hasHarmlessGap) { // its differences, or its repeated request, may be missing
+		r.noteLoss("", time.Now())
+		r.stage = rechecking
 	}
 	r.hasStarted = true
 	return nil
@@ -235,6 +243,17 @@ func isEmpty(state State) bool {
 		return false
 	}
 	return len(state.Events) == 0
+}
+
+// hasHarmlessGap reports whether a topic's log has a gap that outdates no value.
+func hasHarmlessGap(state State) bool {
+	for e := range state.Log {
+		var gap ringbuf.Gap
+		if e.Type == sse.TypeGap && json.Unmarshal(e.Data, &gap) == nil && gap.Key != nil && *gap.Key == "" {
+			return true
+		}
+	}
+	return false
 }
 
 // markBlank makes topics partial that lack the keys of a first response. A shared topic would stay so.
@@ -304,10 +323,11 @@ func (p *pull) followRepair(ctx context.Context) (time.Time, error) {
 }
 
 // precedesResponse reports whether the queue has messages to commit before the response. They would take
-// its values a step back. Patches follow it, since they need its values.
+// its values a step back. Patches and increments follow it, since they need its values.
 func (p *pull) precedesResponse() bool {
 	next, hasNext := p.queue.Peek()
-	return hasNext && next.err == nil && !next.arrived.After(p.repair.response.arrived) && !p.bases.merging
+	needsValues := p.bases.merging || p.source.passesChanges()
+	return hasNext && next.err == nil && !next.arrived.After(p.repair.response.arrived) && !needsValues
 }
 
 // markLost follows a gap that has outdated no value with an ordinary one.
@@ -337,9 +357,18 @@ type streamedKeys struct {
 }
 
 type streamedTopic struct {
-	keys       map[uint64]bool // true = its patch was withheld
-	isRestated bool            // the stream has had a snapshot, which says that there are no other keys
+	keys       map[uint64]keyFate
+	isRestated bool // the stream has had a snapshot, which says that there are no other keys
 }
+
+// A keyFate is what the stream has last done to a key.
+type keyFate uint8
+
+const (
+	keySet keyFate = iota + 1
+	keyRemoved
+	keyWithheld
+)
 
 // forget takes "" for all topics.
 func (s *streamedKeys) forget(topic string) {
@@ -356,23 +385,29 @@ func (s *streamedKeys) of(topic string) *streamedTopic {
 		s.topics = map[string]*streamedTopic{}
 	}
 	if s.topics[topic] == nil {
-		s.topics[topic] = &streamedTopic{keys: map[uint64]bool{}}
+		s.topics[topic] = &streamedTopic{keys: map[uint64]keyFate{}}
 	}
 	return s.topics[topic]
 }
 
 // noteStreamed is called with each event of the stream that is committed or withheld.
 func (r *repair) noteStreamed(topic string, e *sse.Event, isWithheld bool) {
-	if !r.isPending() || r.isApplying || !r.lost.has(topic) {
+	if !r.isPending() || r.isApplying || r.isResending || !r.lost.has(topic) {
 		return
 	}
 	if r.streamed.count >= maxOwnKeys { // a response that is newer than all of them will do
 		r.streamed.forget("")
 		r.noteLoss(topic, time.Now())
 	}
+	fate := keySet
+	if isWithheld {
+		fate = keyWithheld
+	} else if e.Remove {
+		fate = keyRemoved
+	}
 	t := r.streamed.of(topic)
 	r.streamed.count -= len(t.keys)
-	t.keys[hashKey(e.Key)] = isWithheld
+	t.keys[hashKey(e.Key)] = fate
 	r.streamed.count += len(t.keys)
 }
 
@@ -387,11 +422,30 @@ func (p *pull) noteWithheld(ctx context.Context, topic string, patch *sse.Event)
 	return nil
 }
 
+// noteIncrement is called before an event is published that may be only a part of its key's value. If it cannot wait
+// for the response, that will not mend the rest.
+func (p *pull) noteIncrement(ctx context.Context, e *sse.Event) error {
+	if p.repair.holdsPlace() && p.source.passesChanges() && !p.restating && e.Key != "" && !e.Remove {
+		return p.markLost(ctx)
+	}
+	return nil
+}
+
+// yieldToResponse lets a response replace what is committed until done is called. A repeat may be older than the loss.
+func (r *repair) yieldToResponse() (done func()) {
+	if r == nil {
+		return func() {}
+	}
+	was := r.isResending
+	r.isResending = true
+	return func() { r.isResending = was }
+}
+
 // noteSnapshots is called with the outputs of a message that has a snapshot.
 func (p *pull) noteSnapshots(outputs []Output) {
 	for i := range outputs {
 		topic := p.address(&outputs[i].Event)
-		if r := p.repair; r.isPending() && outputs[i].Kind == OutputSnapshot && r.lost.has(topic) {
+		if r := p.repair; r.isPending() && !r.isResending && outputs[i].Kind == OutputSnapshot && r.lost.has(topic) {
 			r.streamed.of(topic).isRestated = true
 		}
 	}

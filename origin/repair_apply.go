@@ -47,6 +47,11 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 	if err := p.gapIn(ctx, emptied, hole{effect: completes}); err != nil {
 		return err
 	}
+	if r.lost.isAll { // no topic that begins from now on lacks a value
+		if err := p.caughtUp(ctx, backlogPause); err != nil {
+			return err
+		}
+	}
 	for i := range losses { // last, or the other items would make the state look complete
 		if err := p.lose(ctx, &losses[i].Event, losses[i].Err); err != nil {
 			return err
@@ -106,13 +111,14 @@ func (p *pull) itemsByTopic(ctx context.Context, outputs []Output) (items map[st
 }
 
 // reconcileLost adds one topic's differences to the batch. isComplete is false if the state has lost keys, and
-// cannot be restated because a key's patch was withheld.
+// cannot be restated because it lacks the stream's value of one.
 func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State) (isComplete bool, err error) {
-	list, state, withheld := p.repair.streamed.of(topic).prevail(items, state)
+	streamed, isShared := p.repair.streamed.of(topic), p.shares(ctx, topic)
+	list, state, withheld := streamed.prevail(items, state, func(e sse.Event) bool { return isShared && p.isForeign(topic, e) })
 	for i := range list {
 		p.claim(topic, &list[i])
 	}
-	scope := pollScope{shared: p.source.SharedKeys && p.shares(ctx, topic)}
+	scope := pollScope{shared: p.source.SharedKeys && isShared}
 	if scope.shared {
 		gapped, err := p.markUnknown(ctx, topic, state)
 		if err != nil {
@@ -122,8 +128,11 @@ func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Even
 			state.Outdated = len(state.Events)
 		}
 	}
-	isComplete = !state.Partial || len(withheld) == 0
-	state.Partial = state.Partial && isComplete
+	absent := streamed.countAbsent(items, list)
+	mayHaveExpired := p.source.keyTTL(topic) > 0 && len(list)+absent <= state.MaxKeys
+	isComplete = !state.Partial || len(withheld) == 0 && (absent == 0 || mayHaveExpired)
+	awaitsSnapshot := p.source.passesChanges() && state.Outdated > 0 // restating would only repeat increments
+	state.Partial = state.Partial && isComplete && !awaitsSnapshot
 	p.reconcileKeys(topic, list, state.withoutOutdated(list), scope)
 	p.bases.load(topic, list, withheld)
 	return isComplete, nil
@@ -131,10 +140,10 @@ func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Even
 
 // prevail returns the values that a topic is to have: the stream's where it has given one, and otherwise a
 // response's items. Keys whose patch was withheld are in neither result, but in the third.
-func (t *streamedTopic) prevail(items []sse.Event, state State) (list []sse.Event, _ State, withheld map[uint64]bool) {
+func (t *streamedTopic) prevail(items []sse.Event, state State, isForeign func(sse.Event) bool) (list []sse.Event, _ State, withheld map[uint64]bool) {
 	withheld = map[uint64]bool{}
-	for key, isWithheld := range t.keys {
-		if isWithheld {
+	for key, fate := range t.keys {
+		if fate == keyWithheld {
 			withheld[key] = true
 		}
 	}
@@ -163,11 +172,23 @@ func (t *streamedTopic) prevail(items []sse.Event, state State) (list []sse.Even
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(current)) {
-		if e := current[key]; key != "" && isStreamed(key) {
+		if e := current[key]; key != "" && isStreamed(key) && !isForeign(e) {
 			list = append(list, sse.Event{Type: e.Type, Key: key, Data: e.Data})
 		}
 	}
 	return list, state, withheld
+}
+
+// countAbsent returns how many of a response's items the stream has set, although the list from prevail lacks them.
+// They have expired since, or the state has lost them to a limit.
+func (t *streamedTopic) countAbsent(items, list []sse.Event) (n int) {
+	listed := byKeyHash(list)
+	for key := range byKeyHash(items) {
+		if _, isListed := listed[key]; !isListed && t.keys[key] == keySet {
+			n++
+		}
+	}
+	return n
 }
 
 // load makes a topic's values the bases of its patches. The withheld keys stay outdated.

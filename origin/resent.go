@@ -169,6 +169,10 @@ func (p *pull) noteResendableGap(ctx context.Context, topic string, reason gapRe
 	messages := r.messages
 	r.gapped.add(topic)
 	r.gappedAt, r.messages = p.arrived, nil
+	if len(messages) == 0 || p.repair.holdsPlace() { // a response has newer values
+		return nil
+	}
+	defer p.repair.yieldToResponse()()
 	for _, outputs := range messages {
 		outputs = slices.DeleteFunc(outputs, func(o Output) bool { return !r.gapped.has(p.address(&o.Event)) })
 		for _, o := range outputs {
@@ -181,7 +185,7 @@ func (p *pull) noteResendableGap(ctx context.Context, topic string, reason gapRe
 			return err
 		}
 	}
-	return nil
+	return p.flush(ctx)
 }
 
 // applyAsEcho applies outputs that are no sign of the origin's life.
@@ -227,6 +231,7 @@ func (p *pull) republishResent(ctx context.Context) (time.Time, error) {
 	}
 	r.values, r.count, r.unchecked = nil, 0, nil
 	r.checkAt = time.Now().Add(resentInterval)
+	defer p.repair.yieldToResponse()()
 	p.batch.refreshes = true
 	err = p.flush(ctx)
 	p.batch = batch{}

@@ -1,0 +1,179 @@
+package feeds
+
+import (
+	"testing"
+	"time"
+
+	"freshet/cluster"
+)
+
+func TestRepeatBeforeTheGapDoesNotBeatTheResponse(t *testing.T) {
+	reset := "id: 1\nevent: reset\ndata: [" + value("a1") + "]\n\n"
+	for name, c := range map[string]struct {
+		again string
+		delay time.Duration
+		want  []string
+	}{
+		"a value":                  {numbered("2:b1"), 3 * time.Second, []string{"gap", "b1", "a2", "b2", "c2"}},
+		"a snapshot":               {reset + numbered("2:b1"), 3 * time.Second, nil},
+		"a snapshot, and no marks": {reset + numbered("2:b1"), 0, []string{"harmless", "a2", "b2", "c2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, boardFeed(keyedBoard+", snapshot: reset, updates: replace"), func(s *stage) {
+				p, l := s.loadBoard()
+				p.Send(reset + numbered("2:b1"))
+				l.WantChanges("a1", "-b", "-c", "b1")
+				p.Cut()
+				s.origin.WantRequest("2").Open().Send(c.again + originsGap)
+				snapshot := s.WantSnapshotRequest(0)
+				time.Sleep(c.delay)
+				snapshot.Serve(board("a2", "b2", "c2"))
+				if c.want != nil {
+					l.WantChanges(c.want...)
+				}
+				s.WantState("t", value("a2"), value("b2"), value("c2"))
+			})
+		})
+	}
+}
+
+func TestStateThatLostAStreamedKeyStaysPartial(t *testing.T) {
+	play(t, "topics: {keys: 3}\n"+boardFeed(keyedBoard), func(s *stage) {
+		p, _ := s.loadBoard()
+		p.Data(value("a2"), value("b2"), value("c2"), value("d2"))
+		s.WantState("t", "partial", value("b2"), value("c2"), value("d2"))
+		s.WantSnapshotRequest(22 * time.Second).Serve(board("a2", "b2", "c2", "d2"))
+		s.WantState("t", "partial", value("b2"), value("c2"), value("d2"))
+	})
+}
+
+func TestResponseKeepsAnotherFeedsKeys(t *testing.T) {
+	const feed = `topic: t, event_key: "{k}", retry: 10ms, idle_timeout: 1h`
+	play(t, `feeds: [{name: t, url: "http://o/t", snapshot_url: /all, snapshot_each: all, snapshot: reset, updates: replace, `+feed+`}, {name: u, url: "http://o/u", `+feed+`}]`, func(s *stage) {
+		first, second := s.origin.WantRequest(""), s.origin.WantRequest("")
+		if first.request.URL.Path != "/t" {
+			first, second = second, first
+		}
+		second.Open().Data(value("u1"))
+		time.Sleep(time.Second)
+		first.Open().Send("event: reset\ndata: " + value("a1") + "\n\n")
+		s.WantSnapshotRequest(0).Serve(board("a1"))
+		time.Sleep(10 * time.Second)
+		second.Data(value("u2"))
+		s.WantState("t", value("a1"), value("u2"))
+		s.WantSnapshotRequest(22 * time.Second).Serve(board("a1"))
+		time.Sleep(10 * time.Second)
+		first.Cut()
+		s.origin.WantRequest("").Open()
+		s.WantSnapshotRequest(0).Serve(board("a2"))
+		s.WantState("t", value("u2"), value("a2"))
+	})
+}
+
+func TestSuccessorMarksNoRepairedTopic(t *testing.T) {
+	play(t, boardFeed(`topic: "t/{$.t}", event_key: "{k}", snapshot_each: all, idle_timeout: 1h`), func(s *stage) {
+		all := `{"t":"x",` + board("a1", "b1")[1:]
+		p := s.origin.WantRequest("").Open()
+		s.WantSnapshotRequest(0).Serve(all)
+		time.Sleep(10 * time.Second)
+		p.Send("id: 1\n" + originsGap)
+		s.WantSnapshotRequest(0).Status(500)
+		s.WantSnapshotRequest(5 * time.Second).Serve(all)
+		s.WantSnapshotRequest(32 * time.Second).Serve(all)
+		s.WantState("t/x", value("a1"), value("b1"))
+		s.TakeOver(s.node)
+		const change = `{"t":"x","k":"a","v":2}`
+		s.origin.WantRequest("1").Open().Data(change)
+		s.WantState("t/x", value("b1"), change)
+	})
+}
+
+func TestOrdinaryGapFollowsAHarmlessOne(t *testing.T) {
+	play(t, boardFeed(`topic: "t/{k}", event_key: "{k}", snapshot_each: all`), func(s *stage) {
+		p, _ := s.loadBoard()
+		p.Cut()
+		p = s.origin.WantRequest("").Open()
+		s.WantSnapshotRequest(0).Serve(board("a1"))
+		time.Sleep(10 * time.Second)
+		p.Cut()
+		s.origin.WantRequest("").Open()
+		s.WantSnapshotRequest(0).Status(500)
+		s.WantState("t/a", "partial", value("a1"))
+	})
+}
+
+func TestIncrementsBuildOnTheResponse(t *testing.T) {
+	play(t, boardFeed(keyedBoard+", snapshot: reset"), func(s *stage) {
+		p, _ := s.loadBoard()
+		p.Send("event: reset\ndata: " + value("a1") + "\n\n")
+		time.Sleep(time.Second)
+		p.Cut()
+		const increment = `{"k":"a","w":1}`
+		p = s.origin.WantRequest("").Open().Data(increment)
+		s.WantSnapshotRequest(0).Serve(board("a2"))
+		s.WantState("t", value("a1"), value("a2"), increment)
+		time.Sleep(10 * time.Second)
+		p.Cut()
+		s.origin.WantRequest("").Open().Data(increment)
+		snapshot := s.WantSnapshotRequest(0)
+		time.Sleep(3 * time.Second)
+		snapshot.Serve(board("a3"))
+		s.WantState("t", "partial", value("a1"), value("a2"), increment, increment)
+	})
+}
+
+func TestSnapshotURLKeepsItsSecret(t *testing.T) {
+	play(t, `feeds: [{url: "http://o/", snapshot_url: "/all?token=verysecret123", `+keyedBoard+`}]`, func(s *stage) {
+		s.origin.WantRequest("").Open()
+		r := s.origin.WantRequest("").Respond(403)
+		r.Send("bad token verysecret123")
+		r.w.Close()
+		s.WantLogged("snapshot not loaded", true)
+		s.WantLogged("verysecret123", false)
+	})
+}
+
+func TestIncrementThatCannotWaitIsMarked(t *testing.T) {
+	play(t, boardFeed(keyedBoard+", snapshot: reset"), func(s *stage) {
+		p, _ := s.loadBoard()
+		p.Send("event: reset\ndata: " + value("a1") + "\n\n")
+		time.Sleep(time.Second)
+		const increment = `{"k":"a","w":1}`
+		p.Send(originsGap + "data: " + increment + "\n\n")
+		s.WantSnapshotRequest(0).Serve(board("a2"))
+		s.WantState("t", "partial", value("a1"), increment)
+	})
+}
+
+// The origin does not send its gap again to a successor.
+func TestLossOutlivesItsPull(t *testing.T) {
+	play(t, boardFeed(keyedBoard), func(s *stage) {
+		p, _ := s.loadBoard()
+		p.Send(numbered("1:c1"))
+		time.Sleep(time.Second)
+		p.Send(originsGap)
+		s.WantSnapshotRequest(0)
+		s.TakeOver(s.node)
+		s.origin.WantRequest("1").Open()
+		s.WantState("t", "partial", value("a1"), value("b1"), value("c1"))
+		s.WantSnapshotRequest(0).Serve(board("a2"))
+		s.WantState("t", value("a2"))
+	})
+}
+
+func TestSuccessorCommitsTheDifferences(t *testing.T) {
+	play(t, boardFeed(keyedBoard), func(s *stage) {
+		p, _ := s.loadBoard()
+		p.Send(numbered("1:c1"))
+		s.TakeOver(&failingNode{s.node, `"v":2`, cluster.ErrStale})
+		p = s.origin.WantRequest("1").Open()
+		l := s.Listen("t", "")
+		p.Send(originsGap)
+		s.WantSnapshotRequest(0).Serve(board("a2", "b1"))
+		s.TakeOver(s.node)
+		s.origin.WantRequest("1").Open()
+		s.WantSnapshotRequest(0).Serve(board("a2", "b1"))
+		l.WantChanges("harmless", "a2", "-c")
+		s.WantState("t", value("b1"), value("a2"))
+	})
+}
