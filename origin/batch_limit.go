@@ -14,7 +14,9 @@ const (
 	batchTrips        = 3
 	batchTransferTime = 400 * time.Millisecond
 	maxBatchGrowth    = 8
+	batchMemory       = 30 * time.Second // for which a smaller batch that is in time lowers no limit
 	minBatchBytes     = 64 << 10
+	slowestLink       = 128 << 10 // bytes a second, which a batch may count on without proof
 	maxBatchBytes     = queue.MaxBytes / 2
 
 	// One topic gets only as much as keeps it at topicRate, given how long a commit takes. More at once would
@@ -23,16 +25,19 @@ const (
 	minTopicBytes = 64 << 10
 	minEventBytes = 256
 
+	eventFraming = 32 // about what an event takes on a link, besides its data
+
 	maxBatchEvents = 1 << 15                // a topic's owner recognizes the repeats of several such batches
 	maxBatchTime   = 250 * time.Millisecond // for a mapping or a transform, while viewers get nothing
 )
 
 // A batchLimit says when a batch is full. It follows the speed of a connection's commits.
 type batchLimit struct {
-	bytes      int // in the queue
+	bytes      int
 	topicBytes int
 	events     int
 	fastest    time.Duration // commit
+	setAt      time.Time     // when bytes was
 }
 
 func (s *Source) newBatchLimit() batchLimit {
@@ -43,15 +48,19 @@ func (s *Source) newBatchLimit() batchLimit {
 	return l
 }
 
-func (l *batchLimit) isReached(b *batch, bytes int) bool {
-	return bytes >= l.bytes || b.largestGroup >= l.topicBytes || b.events >= l.events
+func (l *batchLimit) isReached(b *batch) bool {
+	return b.bytes >= l.bytes || b.largestGroup >= l.topicBytes || b.events >= l.events
 }
 
 // follow takes how long the commit of so many bytes has taken. A single slow one at most doubles a topic's share.
 func (l *batchLimit) follow(bytes int, commit time.Duration) {
 	commit = max(commit, time.Microsecond)
 	l.fastest = min(cmp.Or(l.fastest, commit), commit)
-	growth := min(float64(batchTrips*l.fastest+batchTransferTime)/float64(commit), maxBatchGrowth)
-	l.bytes = min(max(int(growth*float64(bytes)), minBatchBytes), maxBatchBytes)
+	allowed := (batchTrips*l.fastest + batchTransferTime).Seconds()
+	growth := min(allowed/commit.Seconds(), maxBatchGrowth)
+	carried := min(int(max(growth*float64(bytes), slowestLink*allowed, minBatchBytes)), maxBatchBytes)
+	if carried >= l.bytes || growth < 1 || time.Since(l.setAt) > batchMemory {
+		l.bytes, l.setAt = carried, time.Now()
+	}
 	l.topicBytes = max(int(min(topicRate*commit.Seconds(), 2*float64(l.topicBytes))), minTopicBytes)
 }

@@ -23,6 +23,7 @@ type batch struct {
 	newest time.Time // the latest EventTime of its items; zero = none has one
 	place  string    // the id to resume from when all are committed
 
+	bytes        int // of its events on a link
 	largestGroup int // bytes
 
 	refreshes bool // its events only repeat values, so they do not show that the origin is alive
@@ -66,6 +67,7 @@ func (p *pull) add(topic string, e sse.Event) {
 		b.index[topic] = i
 	}
 	b.events++
+	b.bytes += eventFraming + len(e.ID) + len(e.Key) + len(e.Data)
 	b.hasNews = b.hasNews || !p.inEcho
 	b.groups[i].events = append(b.groups[i].events, e)
 	b.groups[i].bytes += max(len(e.Data), minEventBytes)

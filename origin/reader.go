@@ -62,11 +62,11 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 		p.health.Received(isReplaying)
 
 		// Turn what is waiting into one batch, and commit that.
-		bytes, isHeard, err := p.gather(ctx, &limit, began.Add(maxBatchTime))
+		isHeard, err := p.gather(ctx, &limit, began.Add(maxBatchTime))
 		if err != nil {
 			return err
 		}
-		gathered, hasEvents := time.Now(), p.batch.events > 0
+		gathered, bytes, hasEvents := time.Now(), p.batch.bytes, p.batch.events > 0
 		if err := p.flush(ctx); err != nil {
 			return err
 		}
@@ -99,25 +99,24 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 }
 
 // gather adds the reads that are waiting to the batch, up to its limits or the end of the connection. It
-// returns their size in the queue, and whether the origin has sent anything in them.
-func (p *pull) gather(ctx context.Context, limit *batchLimit, until time.Time) (bytes int, isHeard bool, err error) {
+// reports whether the origin has sent anything in them.
+func (p *pull) gather(ctx context.Context, limit *batchLimit, until time.Time) (isHeard bool, err error) {
 	for i := range p.queue.Waiting() {
 		if next, _ := p.queue.Peek(); next.err != nil {
 			break
 		}
-		r, size := p.queue.Take()
+		r := p.queue.Take()
 		p.beginRound(&r, i == 0)
 		if err := p.receiveRead(ctx, &r); err != nil {
-			return bytes, isHeard, err
+			return isHeard, err
 		}
-		bytes += size
 		isHeard = isHeard || r.received > 0
-		isFull := limit.isReached(&p.batch, bytes) || time.Now().After(until)
+		isFull := limit.isReached(&p.batch) || time.Now().After(until)
 		if isFull || p.repair.holdsPlace() && p.bases.merging { // patches wait for the response's values
 			break
 		}
 	}
-	return bytes, isHeard, nil
+	return isHeard, nil
 }
 
 // receiveRead takes the messages of one read to the batch.

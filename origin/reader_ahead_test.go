@@ -290,15 +290,19 @@ func TestBatchShrinksOnASlowLink(t *testing.T) {
 		took  time.Duration
 		want  int
 	}{
-		{300, 200 * time.Millisecond, minBatchBytes},
+		{300, 200 * time.Millisecond, slowestLink},
 		{1 << 20, 250 * time.Millisecond, 4 << 20},
+		{300, 200 * time.Millisecond, 4 << 20},
 		{8 << 20, 4 * time.Second, 2 << 20},
-		{64 << 10, 0, 512 << 10},
 		{2 << 20, 0, maxBatchBytes},
 	} {
 		if l.follow(c.bytes, c.took); l.bytes != c.want {
 			t.Errorf("after %d bytes in %v: %d, want %d", c.bytes, c.took, l.bytes, c.want)
 		}
+	}
+	l.setAt = l.setAt.Add(-2 * batchMemory)
+	if l.follow(300, 0); l.bytes != minBatchBytes {
+		t.Errorf("long after the last large batch: %d", l.bytes)
 	}
 }
 

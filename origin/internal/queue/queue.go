@@ -155,13 +155,13 @@ func (q *Queue[T]) Peek() (value T, ok bool) {
 	return q.items[q.taken].value, true
 }
 
-// Take returns the oldest item that is waiting, and its size. There must be one.
-func (q *Queue[T]) Take() (value T, bytes int) {
+// Take returns the oldest item that is waiting. There must be one.
+func (q *Queue[T]) Take() T {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	next := &q.items[q.taken]
 	q.taken++
-	return next.value, next.bytes
+	return next.value
 }
 
 // Done says that the items which were taken are committed.

@@ -55,7 +55,7 @@ func feedBesidePublisher(t *trial, topics, keys int, label string) {
 	posted := latency(k.postSingly(latencyRate), 0.5)
 	f.response, f.settled = <-t.origin.requests, t.audience.delivered.Load()
 	t.name += "-feed" // for the profiles
-	fed := bestRate(t, len(k.lanes), f.saturate)
+	fed := bestRate(t, len(k.lanes), maxTickerP99, f.saturate)
 	paced := latency(f.pace(latencyRate), 0.5)
 
 	t.record(metric{label: "Feed, sustained rate: " + label, unit: "events/s"}, fed)
@@ -113,7 +113,7 @@ func startFeedOrigin(ctx context.Context, dir string) (*feedOrigin, error) {
 	server.StartTLS()
 	context.AfterFunc(ctx, server.Close)
 	_, port, _ := net.SplitHostPort(server.Listener.Addr().String())
-	o.setting = fmt.Sprintf(`feeds=[{url: "https://localhost:%s/", prefix: t, ca: %q, idle_timeout: 10m}]`, port, keys)
+	o.setting = fmt.Sprintf(`feeds=[{url: "https://localhost:%s/", prefix: t/, ca: %q, idle_timeout: 10m}]`, port, keys)
 	return o, nil
 }
 
@@ -128,7 +128,7 @@ type feed struct {
 }
 
 func (f *feed) send(due time.Time) error {
-	f.event = fmt.Appendf(f.event[:0], "id: %d\ntopic: t%d\n", f.sent+1, f.sent%f.topics)
+	f.event = fmt.Appendf(f.event[:0], "id: %d\ntopic: t/%d\n", f.sent+1, f.sent%f.topics)
 	if f.keys > 0 {
 		f.event = fmt.Appendf(f.event, "key: k%d\n", f.sent%f.keys)
 	}

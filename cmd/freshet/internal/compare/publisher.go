@@ -35,7 +35,7 @@ func appendEvent(b []byte, lane, number int, due time.Time) []byte {
 
 func eventData(number int, due time.Time) string { return string(appendEvent(nil, 0, number, due)) }
 
-func topicPath(topic int) string { return fmt.Sprint("/events/t", topic) }
+func topicPath(topic int) string { return fmt.Sprint("/events/t/", topic) }
 
 // A publisher posts to its topics round-robin, over up to 16 keep-alive connections. It does not
 // wait for responses, so a server that stalls is charged the latency of every event held up.

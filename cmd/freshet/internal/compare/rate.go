@@ -67,15 +67,15 @@ func highestRate(t *trial, topics, keys int) (k *ticker, rate float64) {
 	}
 	t.check(k.lanes[0].post(k, topics, time.Now())) // every topic gets an owner
 	k.settle()
-	return k, bestRate(t, len(k.lanes), k.saturate)
+	// Once the relays are saturated, each step quadruples the latency, and a publish times out after 5 s.
+	return k, bestRate(t, len(k.lanes), maxTickerP99/2, k.saturate)
 }
 
 // bestRate finds the number of concurrent batches that delivers most, and measures the events
-// per second with that.
-func bestRate(t *trial, mostLanes int, saturate func(lanes int, duration time.Duration) (float64, []delivery)) (rate float64) {
+// per second with that. It tries no more once the latency exceeds stopAt, in ms.
+func bestRate(t *trial, mostLanes int, stopAt float64, saturate func(lanes int, duration time.Duration) (float64, []delivery)) (rate float64) {
 	best, highest := 1, 0.0
-	// Once the relays are saturated, each step quadruples the latency, and a commit times out after 5 s.
-	for lanes, slowest := 2, 0.0; lanes <= mostLanes && slowest <= maxTickerP99/2 && t.ctx.Err() == nil; lanes *= 4 {
+	for lanes, slowest := 2, 0.0; lanes <= mostLanes && slowest <= stopAt && t.ctx.Err() == nil; lanes *= 4 {
 		rate, got := saturate(lanes, t.duration/3)
 		if slowest = p99(got); slowest <= maxTickerP99 && rate > highest {
 			best, highest = lanes, rate
@@ -113,7 +113,7 @@ func (l *lane) post(k *ticker, events int, due time.Time) error {
 	l.body = l.body[:0]
 	for range events {
 		at := l.sent + l.number*tickerBatch
-		l.body = fmt.Appendf(l.body, `{"topic":"t%d",`, at%k.topics)
+		l.body = fmt.Appendf(l.body, `{"topic":"t/%d",`, at%k.topics)
 		if k.keys > 0 {
 			l.body = fmt.Appendf(l.body, `"key":"k%d",`, at%k.keys)
 		}
