@@ -105,9 +105,10 @@ func (l *link) exceedsBound(q *topicQueue) bool {
 }
 
 // skip drops a topic's events until the protocol has told the peer, and reports whether the peer can
-// skip. If so, the caller must call wire.reportSkip once it has released mu.
+// skip. If so, the caller must call wire.reportSkip once it has released mu. The cluster's own logs are
+// never skipped: they have no state that could stand in for their entries.
 func (l *link) skip(q *topicQueue) bool {
-	if !l.wire.route.isToEdge() || l.wire.features&agree.FeatureSkipping == 0 {
+	if !IsTopic(q.topic) || !l.wire.route.isToEdge() || l.wire.features&agree.FeatureSkipping == 0 {
 		return false
 	}
 	if l.skipping == nil {

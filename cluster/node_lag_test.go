@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -366,4 +367,33 @@ func TestWarningOfDistantOwners(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The cluster's own logs, such as that of revocations, have no state that could stand in for their entries.
+func TestAnEdgeSkipsNoInternalLog(t *testing.T) {
+	const log, count = "access:revoked", 3000
+	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+		w := &farWorld{testCluster: c, random: rand.NewChaCha8([32]byte{})}
+		w.hubs = []farRelay{c.addFar("h1", "near", agree.Hub), c.addFar("h2", "near", agree.Hub)}
+		var got atomic.Int64
+		edge := c.add("e1", func(n *Node) {
+			n.Region, n.Role, n.Limits = "far", agree.Edge, agree.Limits{Events: 4096}
+			n.LogHandlers = map[string]func(string, []agree.Entry){
+				"access": func(_ string, entries []agree.Entry) { got.Add(int64(len(entries))) },
+			}
+		})
+		for _, r := range c.relays {
+			r.waitMembers(t, 3)
+		}
+		edge.Pin(log)
+		time.Sleep(10 * time.Second)
+		c.net.Throttle(hubNames, []string{"e1"}, 20_000)
+		for range count / 100 {
+			w.commit(t, log, w.quotes(100, 50))
+		}
+		time.Sleep(time.Minute)
+		if got.Load() != count {
+			t.Errorf("the edge got %d entries, want %d", got.Load(), count)
+		}
+	})
 }
