@@ -96,3 +96,24 @@ func TestAnEdgeSkipsToTheState(t *testing.T) {
 		t.Errorf("no notice of the skip: %q", s.notices)
 	}
 }
+
+// Without Config.StateFirst, the caller cannot take a Backfill.
+func TestNoBackfillUnlessItIsHeeded(t *testing.T) {
+	s := newEdgeScenario(t, "ab", "e")
+	s.relays["e"].cfg.StateFirst = false
+	s.onDecision = func(at string, d Decision) {
+		if _, ok := d.(Backfill); ok {
+			t.Errorf("%s decides %+v", at, d)
+		}
+	}
+	s.open("e")
+	s.loses = func(m Message) bool { return PriorityOf(m) == PriorityEvents }
+	s.publish("a", "k=7 j=1")
+	s.loses = nil
+	parent := s.relays["e"].topics[s.topic].up.parent
+	s.relays[parent].Skip(s.clock(parent), "e", s.topic)
+	s.deliver()
+	s.split("a", "be")
+	s.want("the edge's role", s.relays["e"].topics[s.topic].role.String(), standby.String())
+	s.wantState("j=1 k=7")
+}

@@ -55,7 +55,7 @@ func (r *Relay) becomeStandby(t *topic, from string, m Enlist) {
 	t.knownOwner, t.knownEpoch = from, m.Epoch
 	r.announceOwner(t, from, m.Epoch)
 	spans, head := t.copyFrom()
-	if t.needsWholeCopy(m) {
+	if r.cfg.StateFirst && t.needsWholeCopy(m) { // it ends in a Backfill
 		spans, head, t.standby.asksForAll = nil, 0, true
 	}
 	delete(r.skipping, t.name)
