@@ -43,7 +43,9 @@ func (t *topic) findBeginning(from Start, sel *selector, at *atomic.Pointer[begi
 		// An origin's id can stand for different places in different branches of the log. A position cannot.
 		if known == ringbuf.Known && b.log.ring.Before(place).String() == from.After {
 			b.resume(t, place, known)
-			break
+			if t.log.Load() == b.log { // otherwise the log may have freed its events before they were read
+				break
+			}
 		}
 		t.set.config.Logs.Resume(t.logName(), from.After, func(r ringbuf.Route) {
 			b := beginning{log: t.log.Load()}

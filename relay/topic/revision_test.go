@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"freshet/origin/sse"
@@ -63,6 +64,46 @@ func TestLogReplacedUnderAReader(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The log is exchanged while a client's place is looked up. The events that the old one frees are no gap.
+func TestLogReplacedUnderAResume(t *testing.T) {
+	var calls sync.Mutex // Logs answers between two of its other calls
+	logs, isAsked := newFakeLogs(), false
+	logs.resume = func(string, string) (ringbuf.Route, error) {
+		calls.Lock()
+		isAsked = true
+		return ringbuf.Route{After: 1}, nil
+	}
+	r := newTestSet(t, Config{Logs: logs})
+	entries := []placed{at(7, 1, "a"), at(7, 2, "b")}
+	logShow(r, "t", entries)
+	logOpened(r, "t", entries[1].at)
+	topic := r.kept("t")
+
+	var isOver atomic.Bool
+	var replacing sync.WaitGroup
+	defer replacing.Wait()
+	defer isOver.Store(true)
+	replacing.Go(func() {
+		defer isOver.Store(true)
+		for i := 0; i < 20_000 && !isOver.Load(); i++ {
+			calls.Lock()
+			logReplace(r, "t", ringbuf.Position{Epoch: 7}, entries, bySequence)
+			calls.Unlock()
+		}
+	})
+	for !isOver.Load() {
+		var at atomic.Pointer[beginning]
+		topic.findBeginning(Start{After: "7-1"}, &selector{}, &at, func() {})
+		if isAsked {
+			isAsked = false
+			calls.Unlock()
+		}
+		if b := at.Load(); b.gap != "" || b.cursor.Seq() != 1 {
+			t.Fatalf("the client begins after event %d with the gap %q, want 1 and none", b.cursor.Seq(), b.gap)
+		}
 	}
 }
 
