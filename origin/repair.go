@@ -40,6 +40,7 @@ type repair struct {
 	lost     topicSet  // the topics that the next response applies to
 	lostAt   time.Time // a response must be newer
 	streamed streamedKeys
+	last     lastResponse
 	response *response // it counts, and is not committed yet; nil = none
 
 	stage       repairStage
@@ -392,6 +393,9 @@ func (s *streamedKeys) of(topic string) *streamedTopic {
 
 // noteStreamed is called with each event of the stream that is committed or withheld.
 func (r *repair) noteStreamed(topic string, e *sse.Event, isWithheld bool) {
+	if r != nil && !r.isApplying && !r.isResending {
+		r.last.noteStreamed(topic, e)
+	}
 	if !r.isPending() || r.isApplying || r.isResending || !r.lost.has(topic) {
 		return
 	}

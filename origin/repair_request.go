@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"net/http"
 	"strconv"
 	"time"
@@ -39,6 +40,7 @@ type response struct {
 	outputs []Output  // items, and what was dropped
 	madeAt  time.Time // the earliest time at which the origin can have made it
 	arrived time.Time
+	digest  uint64 // of the body
 }
 
 // want asks for a request that begins after a time, as soon as that is allowed.
@@ -146,6 +148,9 @@ func (p *pull) takeResult(result response) {
 	if result.err == nil && result.madeAt.Before(r.lostAt) {
 		result.err = errOldResponse
 	}
+	if result.err == nil {
+		result.err = r.last.check(&result, p.topic)
+	}
 	switch {
 	case r.beganAt.Before(r.lostAt): // want has planned the next
 	case result.err == nil:
@@ -180,6 +185,7 @@ func (s *Source) loadSnapshot(ctx context.Context, r Request) response {
 	case len(body) > s.MaxMessage:
 		result.err = fmt.Errorf("the response is larger than max_message (%d bytes)", s.MaxMessage)
 	default:
+		result.digest = maphash.Bytes(responseSeed, body)
 		result.outputs, result.err = s.interpretSnapshot(trimBody(body))
 	}
 	return result

@@ -177,3 +177,18 @@ func TestSuccessorCommitsTheDifferences(t *testing.T) {
 		s.WantState("t", value("b1"), value("a2"))
 	})
 }
+
+func TestCachedResponseTakesNoGoalBack(t *testing.T) {
+	play(t, boardFeed(keyedBoard), func(s *stage) {
+		p, _ := s.loadBoard()
+		p.Data(value("a2"))
+		time.Sleep(time.Second)
+		p.Cut()
+		s.origin.WantRequest("").Open()
+		s.WantSnapshotRequest(0).Serve(board("a1", "b1", "c1"))
+		time.Sleep(3 * time.Second)
+		s.WantState("t", "partial", value("b1"), value("c1"), value("a2"))
+		s.WantSnapshotRequest(2 * time.Second).Serve(board("a2", "b1", "c1"))
+		s.WantState("t", value("a2"), value("b1"), value("c1"))
+	})
+}
