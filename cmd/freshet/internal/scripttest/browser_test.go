@@ -138,8 +138,9 @@ type browser struct {
 }
 
 type connection struct {
-	abort    context.CancelFunc
-	outgoing chan string // the messages of a WebSocket
+	abort     context.CancelFunc
+	outgoing  chan string // the messages of a WebSocket
+	isAborted bool        // by the tab
 }
 
 func newBrowser(t *testing.T, process *tabProcess, network rig.Network, seed int, observe func(output)) *browser {
@@ -232,6 +233,7 @@ func (b *browser) step() {
 			b.connections[out.Number].outgoing <- out.Text
 		case "abort":
 			b.connections[out.Number].abort()
+			b.connections[out.Number].isAborted = true
 		}
 	}
 }

@@ -79,11 +79,16 @@ func afterSilence(origin string, wantsSocket bool) func(*model) {
 		m.publish(8)
 		if wantsSocket {
 			m.awaitCurrent(tab, 14*time.Second)
+			m.wantRequests(2, "fetch", "") // the dead stream, and a HEAD that tests its connection
 			m.forgetMarks()
-			m.browser.run(time.Minute)
+			m.browser.run(4 * time.Minute) // two returns to SSE may still get the dead connection
 			m.checkUnmarked()
 			m.wantRequests(1, "socket", "")
-			m.wantRequests(1, "fetch", "")
+			for _, r := range m.requests {
+				if r.Kind == "socket" && !m.browser.connections[r.Number].isAborted {
+					m.t.Fatal("the tab has not returned to SSE")
+				}
+			}
 		} else {
 			m.awaitCurrent(tab, 2*time.Minute)
 			m.wantRequests(0, "socket", "")
