@@ -99,3 +99,24 @@ func TestKnownFaultEndedTopicLosesALoneRelaysEventWithoutAGap(t *testing.T) {
 		s.want("the events", s.tailOf("b", 0), c.want)
 	}
 }
+
+// Guarantees, "During and after a partition": "A viewer read on a side whose relays then died".
+func TestKnownFaultViewerFromADeadSideMissesAnExpiry(t *testing.T) {
+	rule := roomyRing
+	rule.KeyTTL = time.Minute
+	s := newScenario(t, "abc", rule)
+	pull := func(at, text string) {
+		e := scripted(text)
+		e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
+		s.commit(at, e)
+	}
+	s.publish("c", "k=old")
+	s.split("ac", "b")
+	pull("a", "fed#1")
+	s.pass(rule.KeyTTL + time.Second)
+	pull("b", "fed#1")
+	s.want("the events at b", s.tailOf("b", 0), "k=old -k=old fed#1")
+
+	// The viewer has read up to id 1 on the other side, of which b never hears again.
+	s.want("the viewer's events at b", s.resume("b", "1"), "")
+}
