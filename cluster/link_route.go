@@ -21,8 +21,9 @@ func (l *link) isFair() bool { return l.wire.route.hasEdge() || l.far() }
 const (
 	// silentTrips is how many round trips a link with an edge may be silent beyond maxSilence. TCP's
 	// retransmission timeout is about two of them at first, and doubles with each further loss.
-	silentTrips    = 8
-	maxEdgeSilence = 5 * time.Second
+	silentTrips = 8
+	// maxEdgeSilence leaves a publish time to take a detour before it fails.
+	maxEdgeSilence = 3 * time.Second
 	// missedAfter is the silence that ends any link once another relay has lost the peer too.
 	missedAfter = 2*pingEvery + silenceCheck
 )
