@@ -54,6 +54,7 @@ func TestClusterFeedAheadOfItsTopic(t *testing.T) {
 		messages <- "id: 1\nkey: score\ndata: 0:0\n\n"
 		viewer := recordStream(t, s.member("r5"), topic+"?from=state")
 		viewer.await("data: 0:0")
+		time.Sleep(2 * time.Minute) // after the gap of its move, the feed's relay has read the topic, and holds a copy for a while
 		owner, standby := s.owner(topic)
 		gapsBefore := strings.Count(viewer.String(), sse.TypeGap)
 
