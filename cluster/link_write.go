@@ -53,11 +53,13 @@ func (l *link) queue(m agree.Message) (first bool) {
 		l.mu.Unlock()
 		return false
 	}
-	if first = len(l.pending) == 0; first && l.queues.bytes == 0 {
+	first = len(l.pending) == 0
+	if first && l.queues.bytes == 0 {
 		l.lastTaken.Store(l.age())
 	}
 	isKept, skips := l.place(m, text)
-	if l.text = text; isKept || len(text) > 16<<10 {
+	l.text = text
+	if isKept || len(text) > 16<<10 {
 		l.text = nil // free it: there may be a thousand links
 	}
 	queued := len(l.pending) + l.queues.bytes

@@ -9,14 +9,14 @@ import (
 
 // Limits of a batch, which is what the pull commits together. It has at least one read.
 const (
-	// A batch is as large as the last commit's speed would carry in batchTrips of the fastest commit and
-	// batchTransferTime, within these limits. A relay that answers much later is taken for dead.
+	// A commit may take batchTrips times as long as the fastest one, plus batchTransferTime: a relay that answers
+	// much later is taken for dead. The size of a batch is chosen to fit that time.
 	batchTrips        = 3
 	batchTransferTime = 400 * time.Millisecond
 	maxBatchGrowth    = 8
-	batchMemory       = 30 * time.Second // for which a smaller batch that is in time lowers no limit
+	batchMemory       = 30 * time.Second // how long a size that has worked stays the limit
 	minBatchBytes     = 64 << 10
-	slowestLink       = 128 << 10 // bytes a second, which a batch may count on without proof
+	slowestLink       = 128 << 10 // bytes a second that every link is assumed to carry
 	maxBatchBytes     = queue.MaxBytes / 2
 
 	// One topic gets only as much as keeps it at topicRate, given how long a commit takes. More at once would
@@ -36,8 +36,8 @@ type batchLimit struct {
 	bytes      int
 	topicBytes int
 	events     int
-	fastest    time.Duration // commit
-	setAt      time.Time     // when bytes was
+	fastest    time.Duration // the shortest commit so far
+	setAt      time.Time     // when bytes was last set
 }
 
 func (s *Source) newBatchLimit() batchLimit {

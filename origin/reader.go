@@ -37,7 +37,8 @@ type Reader interface {
 	Close()
 }
 
-// A replay comes at once, so its lag grows with the connection's age. It is over when the lag is this much less.
+// A replay comes at once, so its lag grows with the connection's age. It is over when the lag
+// is at most that age divided by replayLagDivisor.
 const replayLagDivisor = 4
 
 // read delivers the messages of a connection until it ends. Commits run under ctx, so that the end

@@ -85,7 +85,8 @@ func (r *Relay) sendOlder(t *topic, to string, q olderRequest) {
 	entries, size := last.Copy.Entries, 0
 	first := 0
 	for i := range entries {
-		if size += entries[i].size(); size >= r.olderPart {
+		size += entries[i].size()
+		if size >= r.olderPart {
 			r.send(to, olderEvents{Topic: q.Topic, Serial: q.Serial, Copy: Copy{Entries: entries[first : i+1]}})
 			first, size = i+1, 0
 		}

@@ -169,7 +169,9 @@ func (b *outbox) feedFillsWindow(lim Limits) bool {
 	if count < minWindowEvents && size < minWindowBytes {
 		return false
 	}
-	return lim.Events > 0 && 8*count > 3*lim.Events || lim.Bytes > 0 && 8*size > 3*lim.Bytes
+	// A batch is up to a quarter of the limit, so the second one passes three eighths.
+	fills := func(used, limit int) bool { return limit > 0 && 8*used > 3*limit }
+	return fills(count, lim.Events) || fills(size, lim.Bytes)
 }
 
 // resendAll has everything that is on its way sent again.

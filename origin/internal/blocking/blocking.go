@@ -93,7 +93,8 @@ func (r *Reader) fill() {
 	for goesOn := true; goesOn; {
 		message, err := r.read()
 		r.mu.Lock()
-		if r.err = err; err == nil {
+		r.err = err
+		if err == nil {
 			r.messages, r.bytes = append(r.messages, message), r.bytes+len(message.Data)
 		}
 		goesOn = err == nil && r.readsOn && len(r.messages) < maxMessages && r.bytes < maxBytes

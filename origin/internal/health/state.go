@@ -229,7 +229,8 @@ func (h *state) connected(now time.Time) {
 }
 
 func (h *state) received(isReplaying bool) {
-	if h.link.busy = true; isReplaying && h.link.outage == nil {
+	h.link.busy = true
+	if isReplaying && h.link.outage == nil {
 		h.link.outage = h.down
 	}
 }

@@ -99,7 +99,8 @@ func (f *Inflater) Read(p []byte) (n int, err error) {
 		}
 	}
 	n = copy(p, f.text)
-	if f.text = f.text[n:]; len(f.text) == 0 {
+	f.text = f.text[n:]
+	if len(f.text) == 0 {
 		f.text = nil
 	}
 	return n, nil

@@ -77,7 +77,8 @@ func bestRate(t *trial, mostLanes int, stopAt float64, saturate func(lanes int, 
 	best, highest := 1, 0.0
 	for lanes, slowest := 2, 0.0; lanes <= mostLanes && slowest <= stopAt && t.ctx.Err() == nil; lanes *= 4 {
 		rate, got := saturate(lanes, t.duration/3)
-		if slowest = p99(got); slowest <= maxTickerP99 && rate > highest {
+		slowest = p99(got)
+		if slowest <= maxTickerP99 && rate > highest {
 			best, highest = lanes, rate
 		}
 	}

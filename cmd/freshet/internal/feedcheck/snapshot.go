@@ -50,7 +50,8 @@ func (e *examination) probeSnapshots(ctx context.Context) {
 		defer func() { s.slowest = max(s.slowest, time.Since(began)) }()
 		return e.LoadSnapshot(ctx, e.url)
 	}
-	if s.first = load(); s.first.Err != nil {
+	s.first = load()
+	if s.first.Err != nil {
 		return
 	}
 	s.between = e.probe(ctx, e.url, "", changeWait+e.latency(), func(r *record) bool { return r.live >= enoughChange })
