@@ -56,3 +56,18 @@ func TestRangesSpanDefaultScrapes(t *testing.T) {
 		}
 	}
 }
+
+// Whoever is paged for a slow path needs to see its course.
+func TestDashboardShowsWhoIsBehind(t *testing.T) {
+	text, err := os.ReadFile("dashboard.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, prefix := range []string{"freshet_cluster_", "freshet_mirror_"} {
+		for _, name := range []string{"behind_topics", "behind_seconds", "skips_total"} {
+			if !strings.Contains(string(text), prefix+name+"{") {
+				t.Errorf("no panel has %s%s", prefix, name)
+			}
+		}
+	}
+}
