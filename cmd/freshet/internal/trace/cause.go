@@ -71,7 +71,7 @@ func causeOf(steps []Step, missing []string) Cause {
 	var c Cause
 	switch s := &steps[0]; {
 	case len(s.Slow) > 0:
-		c = slowCause(s)
+		c = slowCause(s).after(causeFrom(steps, len(missing) == 0)) // it can last for hours, and must hide no other fault
 	case len(s.Behind) > 0:
 		c = causef(Replication, "Replication is behind: %s has had the value for %v, and viewers at %s do not have it yet.",
 			s.Relay, s.Value.Age, strings.Join(s.Behind, ", "))
@@ -83,7 +83,7 @@ func causeOf(steps []Step, missing []string) Cause {
 			s.Topic, s.Key).after(c)
 	}
 	if len(missing) > 0 {
-		return c.and("The trace may be incomplete: no response from %s (unreachable, or an older release).", strings.Join(missing, ", "))
+		return c.and("The trace may be incomplete: no response from %s (unreachable, slow, or an older release).", strings.Join(missing, ", "))
 	}
 	return c
 }

@@ -190,3 +190,17 @@ func TestARelayThatDoesNotKeepUpIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestASlowRelayHidesNoOtherFault(t *testing.T) {
+	owner := owned(600)
+	owner.Copy.LastEvent = new(Seconds(600))
+	edge := Findings{Copy: &Copy{Relay: "e", Value: valueAged(600)}, Head: owner.Head, Pace: PaceOf(0, time.Now())}
+	got := Follow(t.Context(), Query{Topic: "t", Key: "k"}, func(context.Context, Query) (map[string]Findings, []string) {
+		return map[string]Findings{"a": owner, "e": edge}, nil
+	})
+	for _, want := range []string{"e skipped events", "Further back: The publisher is quiet"} {
+		if !strings.Contains(got.Cause.Text, want) {
+			t.Errorf("got %q, want %q", got.Cause.Text, want)
+		}
+	}
+}
