@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"freshet/cluster"
 	"freshet/cmd/freshet/config"
 	"freshet/cmd/freshet/node"
 	"freshet/relay/topic"
@@ -18,12 +19,17 @@ import (
 const (
 	lateDelay      = time.Second
 	nearlyFullPart = 0.8 // as in the alert FreshetNearlyFull
+
+	// maxQuiet is shorter than the wait for a census, so a relay that hangs has been quiet for longer.
+	maxQuiet = 900 * time.Millisecond
 )
+
+const slowToRespond = "slow to respond"
 
 // A relayLoad is a relay between two censuses.
 type relayLoad struct {
 	name        string
-	absence     string      // "lost" or "no response"; "" = it has responded
+	absence     string      // see absenceOf; "" = it has responded
 	before, now node.Census // before is zero if it did not respond then; an absent one has only now.Region
 	isBehind    bool        // its viewers lack events that another relay had at the earlier census
 }
@@ -33,17 +39,24 @@ func relayLoads(before, now node.Censuses) (loads []relayLoad) {
 	for name, c := range now {
 		loads = append(loads, relayLoad{name: name, before: before[name], now: c, isBehind: lacksEvents(name, before, now)})
 		for _, m := range c.Missing {
-			absence := "no response"
-			if m.State == "lost" {
-				absence = "lost"
-			}
-			loads = append(loads, relayLoad{name: m.Name, absence: absence, now: node.Census{Region: m.Region}})
+			loads = append(loads, relayLoad{name: m.Name, absence: absenceOf(m), now: node.Census{Region: m.Region}})
 		}
 	}
 	slices.SortFunc(loads, func(a, b relayLoad) int {
 		return cmp.Or(cmp.Compare(a.now.Region, b.now.Region), cmp.Compare(a.name, b.name))
 	})
 	return loads
+}
+
+// absenceOf says why a member has no census. Behind a congested path, its link outlives the request.
+func absenceOf(m cluster.MemberStatus) string {
+	switch {
+	case m.State == "lost":
+		return "lost"
+	case m.Link != nil && m.Link.Quiet < maxQuiet.Seconds():
+		return slowToRespond
+	}
+	return "no response"
 }
 
 // lacksEvents finds a relay that gets no events, and so has no deliveries to time. A topic whose first
@@ -165,7 +178,11 @@ func regionRow(region string, relays []relayLoad) string {
 	}
 	viewersText, state := thousands(uint64(viewers)), cmp.Or(strings.Join(troubled, "; "), "ready")
 	if responded == 0 {
-		viewersText, state = "-", "unreachable"
+		viewersText = "-"
+	}
+	isHeard := func(r relayLoad) bool { return r.absence == "" || r.absence == slowToRespond }
+	if !slices.ContainsFunc(relays, isHeard) {
+		state = "unreachable"
 	}
 	return fmt.Sprintf("%s\t%d of %d\t%s\t%s\t%s\t%s", cmp.Or(region, "-"), ready, len(relays), viewersText,
 		delayText(relays...), percentText(fullness(relays...)), state)

@@ -33,7 +33,11 @@ func TestTopNamesWhatIsWrong(t *testing.T) {
 	add("choked", "tokyo", 100, .1, 8, 8)
 	delete(before, "choked") // it did not respond then
 	asked := now["hub1"]
-	asked.Missing = []cluster.MemberStatus{{Name: "hung", Region: "virginia", State: "ready"}, {Name: "cut", Region: "lima", State: "lost"}}
+	asked.Missing = []cluster.MemberStatus{
+		{Name: "hung", Region: "virginia", State: "ready", Link: &cluster.LinkStatus{Quiet: 1.2}},
+		{Name: "far", Region: "sydney", State: "ready", Link: &cluster.LinkStatus{Quiet: 0.2}},
+		{Name: "cut", Region: "lima", State: "lost"},
+	}
 	now["hub1"] = asked
 
 	want := `RELAY   VIEWERS  DELIVERIES/S  BYTES/S  DELAY  TOPICS  FULL  REGION    STATE
@@ -41,6 +45,7 @@ cut     -        -             -        -      -       -     lima      lost
 hub1    100      0             0        2ms    1       10%   paris     ready
 hub2    850      0             0        3ms    1       85%   paris     nearly full
 idle    0        0             0        -      1       0%    paris     ready
+far     -        -             -        -      -       -     sydney    slow to respond
 choked  100      -             -        >2s    1       10%   tokyo     late
 frozen  100      0             0        >2s    1       10%   tokyo     late
 hung    -        -             -        -      -       -     virginia  no response
@@ -49,6 +54,7 @@ slow    100      0             0        1.5s   1       10%   virginia  late
 REGION    READY   VIEWERS  DELAY  FULL  STATE
 lima      0 of 1  -        -      -     unreachable
 paris     3 of 3  950      3ms    31%   hub2: nearly full
+sydney    0 of 1  -        -      -     far: slow to respond
 tokyo     2 of 2  200      >2s    10%   choked: late; frozen: late
 virginia  1 of 2  100      1.5s   10%   hung: no response; slow: late
 `

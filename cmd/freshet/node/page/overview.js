@@ -16,7 +16,8 @@ import { $, duration, number, pill, table, topicLink } from "./view.js";
  * @property {number} [connections]
  * @property {number} [connection_limit]
  * @property {number} [subscriber_limit]
- * @property {{name: string, region?: string, version?: string, state: string}[]} [missing] members without a census
+ * @property {{name: string, region?: string, version?: string, state: string, link?: {quiet_seconds: number}}[]} [missing]
+ *   members without a census
  * @property {number} subscribers
  * @property {number} deliveries
  * @property {number} timed

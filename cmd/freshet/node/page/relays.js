@@ -16,7 +16,8 @@ import { $, bytes, duration, element, number, pill, table } from "./view.js";
  * @property {string[]} problems
  */
 
-const lateSeconds = 1, nearlyFullPart = 0.8, behindSeconds = 2;
+const lateSeconds = 1, nearlyFullPart = 0.8, behindSeconds = 2, maxQuietSeconds = 0.9;
+const slowToRespond = "slow to respond";
 
 /** @param {Relay[]} relays */
 export function showRelays(relays) {
@@ -50,8 +51,14 @@ function judge(relay, all) {
 
 /** @param {Relay[]} relays @returns {Member[]} */
 function absentMembers(relays) {
-  return relays.flatMap(r => r.now.missing ?? []).map(({ name, region = "", version, state }) => (
-    { name, region, version, delay: 0, isBehind: false, problems: [state === "lost" ? "lost" : "no response"] }));
+  return relays.flatMap(r => r.now.missing ?? []).map(({ name, region = "", version, state, link }) => (
+    { name, region, version, delay: 0, isBehind: false, problems: [absenceOf(state, link?.quiet_seconds)] }));
+}
+
+/** @param {string} state @param {number} [quietSeconds] of its link, if it has one */
+function absenceOf(state, quietSeconds = Infinity) {
+  if (state === "lost") return "lost";
+  return quietSeconds < maxQuietSeconds ? slowToRespond : "no response";
 }
 
 /** Finds a relay that gets no events, and so has no deliveries to time. @param {Relay} relay @param {Relay[]} all */
@@ -96,10 +103,11 @@ function relayRow(member) {
 /** @param {string} region @param {Member[]} members */
 function regionRow(region, members) {
   const relays = members.flatMap(m => m.relay ?? []);
-  const isReachable = relays.length > 0;
+  const hasResponse = relays.length > 0;
+  const isReachable = hasResponse || members.some(m => m.problems.includes(slowToRespond));
   return [
     region || "–", `${members.filter(isReady).length} of ${members.length}`,
-    isReachable ? number(sumOf(relays.map(r => r.now.subscribers))) : "–", fullnessCell(relays), delayCell(members),
+    hasResponse ? number(sumOf(relays.map(r => r.now.subscribers))) : "–", fullnessCell(relays), delayCell(members),
     isReachable ? statusCell(members) : pill("unreachable", "bad"),
   ];
 }
