@@ -120,3 +120,26 @@ func TestKnownFaultViewerFromADeadSideMissesAnExpiry(t *testing.T) {
 	// The viewer has read up to id 1 on the other side, of which b never hears again.
 	s.want("the viewer's events at b", s.resume("b", "1"), "")
 }
+
+// Guarantees, "Exceptions": "It stays away until its side of a partition has evicted its last event".
+func TestKnownFaultViewerWhoseLastEventWasEvictedMissesTheOtherSide(t *testing.T) {
+	s := newScenario(t, "abc", ringbuf.Rule{Limits: Limits{Events: 4, Keys: 100}})
+	pull := func(at, events string) {
+		for text := range strings.FieldsSeq(events) {
+			e := scripted(text)
+			e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
+			s.commit(at, e)
+		}
+	}
+	s.publish("c", "first")
+	s.split("ab", "c")
+	s.publish("a", "missed")
+	pull("c", "fed#1") // the viewer reads up to here, and leaves
+	pull("c", "fed#2 fed#3 fed#4 fed#5")
+	s.split("abc")
+
+	// The merge has not brought id 1, so a takes it for new when its feed gets that far.
+	pull("a", "fed#1")
+	s.publish("a", "last")
+	s.want("the viewer's events at a", s.resume("a", "1"), "last")
+}
