@@ -90,7 +90,7 @@ func (r *Relay) lagOf(t *topic) time.Duration {
 // It also returns the one with the highest lag.
 func (r *Relay) Behind() (topics int, worst string, lag time.Duration) {
 	for _, t := range r.topics {
-		if l := r.lagOf(t); l > maxLag && t.wanted() {
+		if l := r.lagOf(t); l > maxLag && t.wanted() && !isInternal(t.name) {
 			topics++
 			if l > lag || l == lag && t.name < worst {
 				worst, lag = t.name, l
