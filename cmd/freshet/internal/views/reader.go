@@ -68,6 +68,8 @@ type progress struct {
 	midBeat  bool
 	// lastEviction is when the reader last found its next event evicted.
 	lastEviction time.Time
+	// confirmAt is when losses.unconfirmed is due; zero = a successor has not taken a step yet.
+	confirmAt time.Time
 
 	// ending is how much of the source's end the output has. It only rises.
 	ending ending
@@ -129,12 +131,13 @@ func (r *reader) place(body []byte, all layout) {
 	if cursor, known := r.log.Ring.Locate(rec.at.String()); known {
 		r.cursor, r.losses = cursor, rec.losses
 		r.ending = min(rec.ending, r.sourceEnding()) // a restore can undo an end
-		r.recorded = milestone{cursor.Seq() + 1, rec.ending}
+		r.recorded = milestone{cursor.Seq() + 1, rec.ending, rec.losses.unconfirmed}
 	} else if route := r.log.Route(ringbuf.Place{At: rec.at}); route.Found == ringbuf.Known {
 		r.cursor, r.losses = ringbuf.CursorAfter(route.After), rec.losses // where a lost branch began
 	}
 	// Otherwise the record is of a former topic with this name, and all events are owed.
 	r.checks.wanted = r.losses.missing != noOutput
+	r.losses.unconfirmed = r.losses.unconfirmed && r.program != nil // a reload may have removed it
 }
 
 // sourceEnding returns how far the source itself has ended.

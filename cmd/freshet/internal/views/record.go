@@ -17,7 +17,7 @@ const (
 
 // A record is what a successor needs to continue a source. It is an event of the source's cursor log:
 //
-//	event: backlog=1766730000000&damaged=1&ending=1&failed=e8b7be43.71beeff9&key-lost=1&missing=1&opening=2&skipped=1&strays=1
+//	event: backlog=1766730000000&damaged=1&ending=1&failed=e8b7be43.71beeff9&key-lost=1&missing=1&opening=2&skipped=1&strays=1&unconfirmed=1
 //	key: VIEW
 //	data: POSITION
 //
@@ -61,6 +61,9 @@ func (rec record) body(view string) []byte {
 	if rec.losses.strays {
 		fields.Set("strays", "1")
 	}
+	if rec.losses.unconfirmed {
+		fields.Set("unconfirmed", "1")
+	}
 	h := ringbuf.Header{Type: []byte(fields.Encode()), Key: []byte(view)}
 	return append(h.Append(nil), "data: "+rec.at.String()+"\n"...)
 }
@@ -72,7 +75,7 @@ func parseRecord(body []byte) (rec record, ok bool) {
 	}
 	fields, _ := url.ParseQuery(string(ringbuf.HeaderOf(body).Type)) // it keeps the valid ones
 	rec = record{at: at, losses: losses{keyLost: fields.Has("key-lost"), strays: fields.Has("strays"), damaged: fields.Has("damaged")}}
-	rec.losses.skipped = fields.Has("skipped")
+	rec.losses.skipped, rec.losses.unconfirmed = fields.Has("skipped"), fields.Has("unconfirmed")
 	for text := range strings.SplitSeq(fields.Get("failed"), ".") {
 		if sum, err := strconv.ParseUint(text, 16, 32); err == nil {
 			rec.losses.failed = append(rec.losses.failed, uint32(sum))
@@ -95,11 +98,14 @@ func parseRecord(body []byte) (rec record, ok bool) {
 
 // A milestone is the part of progress whose change calls for a new record.
 type milestone struct {
-	next   uint64 // the sequence of the event at the cursor; 0 = there is no record
-	ending ending
+	next        uint64 // the sequence of the event at the cursor; 0 = there is no record
+	ending      ending
+	unconfirmed bool
 }
 
-func (p *progress) milestone() milestone { return milestone{p.cursor.Seq() + 1, p.ending} }
+func (p *progress) milestone() milestone {
+	return milestone{p.cursor.Seq() + 1, p.ending, p.losses.unconfirmed}
+}
 
 // isUnrecorded reports whether the reader has moved, and a successor could continue from there.
 func (r *reader) isUnrecorded() bool {

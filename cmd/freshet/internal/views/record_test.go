@@ -26,7 +26,7 @@ func TestRecordOfRelease030(t *testing.T) {
 		if got := (record{at: at}).body("a/* -> b/*"); string(got) != body {
 			r.t.Errorf("a record without losses is %q", got)
 		}
-		full := record{at, losses{time.Now(), true, true, true, []uint32{1, 2}, true, allOutputs, opensWhole}, ended}.body("view")
+		full := record{at, losses{time.Now(), true, true, true, []uint32{1, 2}, true, allOutputs, opensWhole, false}, ended}.body("view")
 		if key, _ := ringbuf.KeyOf(full); string(key) != "view" || string(ringbuf.DataOf(full)) != at.String() {
 			r.t.Errorf("a record with losses is %q", full)
 		}
@@ -36,7 +36,7 @@ func TestRecordOfRelease030(t *testing.T) {
 // Release 0.4.0 stores these bytes. They must stay readable.
 func TestGoldenRecord(t *testing.T) {
 	at, _ := parseRecord([]byte("key: view\ndata: 7q0tfgyiig36-9\n"))
-	want := record{at.at, losses{time.UnixMilli(1766730000000), true, true, true, []uint32{1, 2}, true, allOutputs, opensWhole}, ended}
+	want := record{at.at, losses{time.UnixMilli(1766730000000), true, true, true, []uint32{1, 2}, true, allOutputs, opensWhole, false}, ended}
 	const stored = "event: backlog=1766730000000&damaged=1&ending=1&failed=1.2&key-lost=1&missing=2&opening=1&skipped=1&strays=1\nkey: view\ndata: 7q0tfgyiig36-9\n"
 	got, ok := parseRecord([]byte(stored))
 	if !ok || !reflect.DeepEqual(got, want) || string(want.body("view")) != stored {

@@ -97,6 +97,8 @@ type step struct {
 	targets map[string]*target
 	// yield is the source's, once a step of a repair has needed it.
 	yield *yield
+	// yielded has the result of yieldedValues, once a confirmation has needed it.
+	yielded map[string]map[string][]byte
 
 	// The results, beside the outputs.
 	due    time.Time // of the next step; zero = that needs a new event
@@ -154,7 +156,7 @@ func (s *step) advance() *need {
 		// An erased source has nothing left to pass on.
 		if s.log.Erased {
 			s.trial, s.finder, s.queue = nil, nil, nil
-			s.cursor = ringbuf.CursorAfter(s.log.Head)
+			s.cursor, s.losses.unconfirmed = ringbuf.CursorAfter(s.log.Head), false
 			if s.ending != erased { // afterwards, the outputs are audited without this source
 				s.repair = repair{}
 			}
@@ -200,8 +202,13 @@ func (s *step) advance() *need {
 		}
 		s.consume()
 	}
-	// The end follows all events, and a repair that they have begun.
-	if s.due.IsZero() && !s.hasInput() && !s.repair.isDue() {
+	// After a harmless gap, values that still hold lose their marks.
+	if need := s.confirm(); need != nil {
+		return need
+	}
+	// The end follows all events, and a repair or a confirmation that they have begun.
+	awaitsOutputs := s.repair.isDue() || s.losses.unconfirmed
+	if s.due.IsZero() && !s.hasInput() && !awaitsOutputs {
 		if need := s.writeEnd(); need != nil {
 			return need
 		}

@@ -51,6 +51,8 @@ type losses struct {
 	missing scope
 	// opening is how the source begins its keys.
 	opening opening
+	// unconfirmed says that the newest loss is a harmless gap, whose marks await step.confirm.
+	unconfirmed bool
 }
 
 // An opening says whether a patch for an unknown key is the sign of a lost value.
@@ -216,6 +218,7 @@ func (s *step) writeLoss(h *ringbuf.Header) *need {
 		s.losses.damaged = true
 	}
 	s.repair.interrupt()
+	s.planConfirmation(h)
 	return nil
 }
 

@@ -258,6 +258,7 @@ func (v *view) settle(ctx context.Context, t *turn, now time.Time) {
 		v.counts.Empty += t.empty
 		upkeepDue := earlier(r.recordDue(now), r.checks.due(now))
 		upkeepDue = earlier(upkeepDue, r.reviewDue())
+		upkeepDue = earlier(upkeepDue, r.confirmationDue(r, now))
 		activityDue := v.passActivity(s, now)
 		v.reschedule(s, t.result.due, earlier(upkeepDue, activityDue))
 	}

@@ -21,9 +21,9 @@
 // outputs after a partition.
 //
 // step_loss.go says which outputs get a gap, step_repair.go which keys a source's snapshot removes from them,
-// and status_minority.go when they are stale at a relay that has lost the majority. A review cannot correct a
-// key that other sources also write, that may lack patches, or whose program calls now. Such a key gets a gap,
-// and its patches are withheld until its next full value.
+// step_confirm.go which marks end after a harmless gap, and status_minority.go when outputs are stale at a relay
+// that has lost the majority. A review cannot correct a key that other sources also write, that may lack patches,
+// or whose program calls now. Such a key gets a gap, and its patches are withheld until its next full value.
 //
 // A view holds a source's cursor log while it reads the source, the source while delayed events wait in
 // it, the default output while reviews are due, and any other log for one round.

@@ -140,6 +140,9 @@ func (r *rig) post(topic string, events ...string) {
 		if e == "gap" {
 			body = ringbuf.Gap{Topic: topic, Reason: ringbuf.GapOrigin}.Body()
 		}
+		if e == "harmless" {
+			body = gapBody(topic, new(""))
+		}
 		if e == "reset" {
 			body = ringbuf.Reset(topic)
 		}
