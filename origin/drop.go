@@ -97,16 +97,25 @@ func (p *pull) lose(ctx context.Context, e *sse.Event, why error) error {
 		p.drop(droppedAddress, why)
 		return nil
 	}
-	reason, kind := reasonOf(why), gapRefused
-	if reason == droppedLarge {
-		kind = gapLarge
-	}
-	p.count(reason, why)
-	p.explain(slog.LevelWarn, "event skipped", reason, why, explainEvery)
+	p.noteSkipped(why)
 	if err := p.flush(ctx); err != nil { // the events before it
 		return err
 	}
-	return p.reportLoss(ctx, topic, p.holeHere(kind))
+	return p.reportLoss(ctx, topic, p.holeHere(gapReasonOf(why)))
+}
+
+// noteSkipped counts and logs data that is dropped.
+func (p *pull) noteSkipped(why error) {
+	p.count(reasonOf(why), why)
+	p.explain(slog.LevelWarn, "event skipped", reasonOf(why), why, explainEvery)
+}
+
+// gapReasonOf returns the reason of the gap for data that is dropped.
+func gapReasonOf(why error) gapReason {
+	if reasonOf(why) == droppedLarge {
+		return gapLarge
+	}
+	return gapRefused
 }
 
 // unmapped is called for a stream's message of which nothing could be mapped.

@@ -49,7 +49,7 @@ type repair struct {
 	isResending bool // repeats are being published again; see yieldToResponse
 
 	hasStarted bool            // the pull has looked at its topics
-	partial    []string        // those that were partial then, until the first response
+	partial    []string        // those that were partial then, or that the last response has left so
 	blank      map[string]bool // the topics that were marked for want of a first response; nil = none is wanted
 	gapped     map[string]bool // topics without an event since a gap that outdated no value
 }

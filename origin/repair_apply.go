@@ -22,16 +22,20 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 		}
 	}()
 	items, losses := p.itemsByTopic(ctx, response.outputs)
+	lossy, lacking := p.topicsOfLosses(ctx, losses)
+	if err := p.markLacking(ctx, lacking); err != nil {
+		return err
+	}
 	topics := slices.Sorted(maps.Keys(items))
 	states, err := p.currentStates(ctx, topics)
 	if err != nil {
 		return err
 	}
 	p.polls = polls{restated: map[string]time.Time{}}
-	isWhole := true
+	isWhole := len(lacking) == 0
 	var emptied []string // partial topics that have no key, and no event to say that they are complete
 	for i, topic := range topics {
-		isComplete, err := p.reconcileLost(ctx, topic, items[topic], states[i])
+		isComplete, err := p.reconcileLost(ctx, topic, items[topic], states[i], lossy.has(topic))
 		if err != nil {
 			return err
 		}
@@ -53,7 +57,10 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 		}
 	}
 	for i := range losses { // last, or the other items would make the state look complete
-		if err := p.lose(ctx, &losses[i].Event, losses[i].Err); err != nil {
+		o := &losses[i]
+		if _, isMarked := lacking[p.address(&o.Event)]; isMarked {
+			p.noteSkipped(o.Err)
+		} else if err := p.lose(ctx, &o.Event, o.Err); err != nil {
 			return err
 		}
 	}
@@ -65,6 +72,49 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 		return err
 	}
 	p.finishResponse(isWhole)
+	r.partial = slices.Collect(maps.Keys(lacking))
+	return nil
+}
+
+// topicsOfLosses returns the topics that a response's lost items may belong to. lacking has those of them that
+// certainly lack a key, and that a later response can make complete again, with the reason.
+func (p *pull) topicsOfLosses(ctx context.Context, losses []Output) (lossy topicSet, lacking map[string]gapReason) {
+	lacking = map[string]gapReason{}
+	for i := range losses {
+		topic := p.address(&losses[i].Event)
+		if topic == "" && losses[i].Event.Topic != "" { // it is no topic of the feed
+			continue
+		}
+		if !lossy.isAll {
+			lossy.add(topic)
+		}
+		if topic != "" && p.source.optional.gaps != nil && !p.shares(ctx, topic) {
+			lacking[topic] = gapReasonOf(losses[i].Err)
+		}
+	}
+	return lossy, lacking
+}
+
+// markLacking makes topics partial that are not. The mark of an ordinary gap would end with their other keys' updates.
+func (p *pull) markLacking(ctx context.Context, lacking map[string]gapReason) error {
+	topics := slices.Sorted(maps.Keys(lacking))
+	states, err := p.currentStates(ctx, topics)
+	if err != nil {
+		return err
+	}
+	byReason := map[gapReason][]string{}
+	for i, topic := range topics {
+		if !states[i].Partial {
+			byReason[lacking[topic]] = append(byReason[lacking[topic]], topic)
+		}
+	}
+	for reason, topics := range byReason {
+		h := p.holeHere(reason)
+		h.effect = lacksKeys
+		if err := p.gapIn(ctx, topics, h); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -111,8 +161,8 @@ func (p *pull) itemsByTopic(ctx context.Context, outputs []Output) (items map[st
 }
 
 // reconcileLost adds one topic's differences to the batch. isComplete is false if the state has lost keys, and
-// cannot be restated because it lacks the stream's value of one.
-func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State) (isComplete bool, err error) {
+// cannot be restated because it lacks the stream's value of one, or if the response isLossy: it has lost an item.
+func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State, isLossy bool) (isComplete bool, err error) {
 	streamed, isShared := p.repair.streamed.of(topic), p.shares(ctx, topic)
 	list, state, withheld := streamed.prevail(items, state, func(e sse.Event) bool { return isShared && p.isForeign(topic, e) })
 	for i := range list {
@@ -131,9 +181,13 @@ func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Even
 	absent := streamed.countAbsent(items, list)
 	mayHaveExpired := p.source.keyTTL(topic) > 0 && len(list)+absent <= state.MaxKeys
 	isComplete = !state.Partial || len(withheld) == 0 && (absent == 0 || mayHaveExpired)
+	isComplete = isComplete && !isLossy
 	awaitsSnapshot := p.source.passesChanges() && state.Outdated > 0 // restating would only repeat increments
 	state.Partial = state.Partial && isComplete && !awaitsSnapshot
-	p.reconcileKeys(topic, list, state.withoutOutdated(list), scope)
+	if !isLossy { // otherwise the marks must stay
+		state = state.withoutOutdated(list)
+	}
+	p.reconcileKeys(topic, list, state, scope)
 	p.bases.load(topic, list, withheld)
 	return isComplete, nil
 }

@@ -164,6 +164,36 @@ func TestResponsesThatDoNotCount(t *testing.T) {
 	})
 }
 
+func TestBoardIsPartialWhileAResponseLosesAnItem(t *testing.T) {
+	tooLarge := "c" + strings.Repeat("1", 100)
+	play(t, boardFeed(keyedBoard+", max_event: 100, idle_timeout: 1h"), func(s *stage) {
+		p, l := s.loadBoard()
+		p.Cut()
+		p = s.origin.WantRequest("").Open()
+		s.WantSnapshotRequest(0).Serve(board("a1", "b1", tooLarge))
+		l.WantChanges("harmless", "partial", "-c")
+		s.WantSnapshotRequest(32 * time.Second).Serve(board("a1", "b1", tooLarge))
+		l.WantChanges()
+		p.Data(value("a2"), value("b2"))
+		l.WantChanges("a2", "b2")
+		s.WantState("t", "partial", value("a2"), value("b2"))
+		s.WantSnapshotRequest(32 * time.Second).Serve(board("a2", "b2", "c2"))
+		s.WantState("t", value("c2"), value("a2"), value("b2"))
+		s.origin.WantNone(40 * time.Second)
+	})
+}
+
+func TestTopicOfALostItemIsCompleteOnceAResponseOmitsIt(t *testing.T) {
+	play(t, boardFeed(`topic: "t/{k}", event_key: "{k}", snapshot_each: all, max_event: 100, idle_timeout: 1h`), func(s *stage) {
+		s.origin.WantRequest("").Open()
+		s.WantSnapshotRequest(0).Serve(board("a1", "b"+strings.Repeat("1", 100)))
+		s.WantState("t/a", value("a1"))
+		s.WantState("t/b", "partial")
+		s.WantSnapshotRequest(32 * time.Second).Serve(board("a1"))
+		s.WantState("t/b")
+	})
+}
+
 func TestGapsInARowShareRequests(t *testing.T) {
 	const gap = "event: freshet.gap\ndata: {}\n\n"
 	play(t, boardFeed(keyedBoard), func(s *stage) {
