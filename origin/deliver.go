@@ -43,6 +43,8 @@ type deliveryState struct {
 	echoUntil time.Time // zero = it does
 	inEcho    bool      // the current message is one
 
+	inResumeEvent bool // the current message has the id after which the connection has resumed
+
 	passedID    string               // of the last message
 	passedType  string               // of the last message that was read
 	hasMessages bool                 // this connection has brought any

@@ -51,6 +51,7 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 		observe(*m)
 	}
 	p.interpreted = false
+	p.inResumeEvent = m.ID != "" && m.ID == p.resumedFrom
 	if p.source.EventTime != nil {
 		p.untimed = m.Data
 	}

@@ -18,6 +18,9 @@ import (
 //	a snapshot      always, with the repeats that follow it in its topic
 //
 // It does not matter whether the pull or the topic's owner drops the repeat, or whether it came just before the gap.
+//
+// One repeat has another likely cause: many origins begin with the event of Last-Event-ID, current or not. So that
+// one counts only if the origin is seen to list its values: it repeats an older one too, or omits no key of the topic.
 
 const (
 	resendTime     = 5 * time.Second        // after a gap, while the topic's owner may be dropping repeats
@@ -36,6 +39,11 @@ type resent struct {
 	count     int                          // of values
 	unchecked map[string]bool              // the topics with values that were not compared with the state
 	checkAt   time.Time
+
+	last        map[string]map[uint64]uint64 // like values, for the event of Last-Event-ID. They outlast a check
+	lastCount   int                          // of last
+	lastAt      time.Time                    // when that event came
+	listsValues bool                         // an older event has been published again
 
 	messages [][]Output      // before a gap: those from the first snapshot on
 	bytes    int             // of messages
@@ -82,6 +90,48 @@ func (p *pull) noteResentValue(topic string, e *sse.Event, isRepeat bool) {
 	r.values[topic][hashKey(e.Key)] = valueDigest(e)
 	r.count += len(r.values[topic])
 	r.unchecked[topic], r.sentAt = true, p.arrived
+	if p.inResumeEvent {
+		r.noteLast(topic, e)
+	}
+}
+
+// noteLast is called for each item with the id of Last-Event-ID.
+func (r *resent) noteLast(topic string, e *sse.Event) {
+	if r.last == nil {
+		r.last, r.lastAt = map[string]map[uint64]uint64{}, r.sentAt
+	}
+	if r.lastCount >= maxNamed {
+		return
+	}
+	if r.last[topic] == nil {
+		r.last[topic] = map[uint64]uint64{}
+	}
+	r.last[topic][hashKey(e.Key)] = valueDigest(e)
+	r.lastCount++
+}
+
+// sortOut returns a topic's outdated values that the origin has sent again: those of the event of Last-Event-ID,
+// and the older ones. omitsKeys says that there are others.
+func (r *resent) sortOut(topic string, state State) (last, older []sse.Event, omitsKeys bool) {
+	current := State{Events: state.Events[state.Outdated:]}.values()
+	outdated := State{Events: state.Events[:state.Outdated]}.values()
+	for _, key := range slices.Sorted(maps.Keys(outdated)) {
+		e := outdated[key]
+		isIn := func(digests map[uint64]uint64) bool {
+			digest, isResent := digests[hashKey(key)]
+			return isResent && digest == valueDigest(&e)
+		}
+		switch _, isReplaced := current[key]; {
+		case isReplaced:
+		case isIn(r.last[topic]):
+			last = append(last, e)
+		case isIn(r.values[topic]):
+			older = append(older, e)
+		default:
+			omitsKeys = true
+		}
+	}
+	return last, older, omitsKeys
 }
 
 func valueDigest(e *sse.Event) uint64 { return maphash.String(digestSeed, e.Type) ^ digestOf(e.Data) }
@@ -215,15 +265,14 @@ func (p *pull) republishResent(ctx context.Context) (time.Time, error) {
 	}
 	var republished []string
 	for i, topic := range topics {
-		state := states[i]
-		current := State{Events: state.Events[state.Outdated:]}.values()
-		outdated := State{Events: state.Events[:state.Outdated]}.values()
-		for _, key := range slices.Sorted(maps.Keys(outdated)) {
-			e := outdated[key]
-			_, isReplaced := current[key]
-			if digest, isResent := r.values[topic][hashKey(key)]; isResent && !isReplaced && digest == valueDigest(&e) {
-				p.add(topic, sse.Event{Type: e.Type, Key: key, Data: e.Data})
-			}
+		last, values, omitsKeys := r.sortOut(topic, states[i])
+		r.listsValues = r.listsValues || len(values) > 0
+		isOneList := r.sentAt.Sub(r.lastAt) < backlogPause // later values are live events
+		if r.listsValues || isOneList && !omitsKeys {
+			values = append(values, last...)
+		}
+		for _, e := range values {
+			p.add(topic, sse.Event{Type: e.Type, Key: e.Key, Data: e.Data})
 		}
 		if p.batch.has(topic) {
 			republished = append(republished, topic)

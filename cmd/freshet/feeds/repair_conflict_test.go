@@ -21,10 +21,10 @@ func TestRepeatBeforeTheGapDoesNotBeatTheResponse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			play(t, boardFeed(keyedBoard+", snapshot: reset, updates: replace"), func(s *stage) {
 				p, l := s.loadBoard()
-				p.Send(reset + numbered("2:b1"))
+				p.Send(reset + numbered("2:b1") + "id: 3\n\n") // so that b1 is not the event of Last-Event-ID
 				l.WantChanges("a1", "-b", "-c", "b1")
 				p.Cut()
-				s.origin.WantRequest("2").Open().Send(c.again + originsGap)
+				s.origin.WantRequest("3").Open().Send(c.again + originsGap)
 				snapshot := s.WantSnapshotRequest(0)
 				time.Sleep(c.delay)
 				snapshot.Serve(board("a2", "b2", "c2"))

@@ -78,6 +78,56 @@ func TestRepeatsThatProveNothingStayDropped(t *testing.T) {
 	}
 }
 
+// An origin may begin with the event of Last-Event-ID whether or not that is still its key's value.
+func TestEventOfLastEventIDCountsOnlyInAListOfValues(t *testing.T) {
+	for name, c := range map[string]struct {
+		parts []string
+		pause time.Duration
+		want  []string
+	}{
+		"alone after the gap":    {[]string{originsGap + numbered("2:b1")}, 0, []string{"gap"}},
+		"alone before the gap":   {[]string{numbered("2:b1") + originsGap}, 0, []string{"gap"}},
+		"before a live event":    {[]string{originsGap + numbered("2:b1"), numbered("9:a2")}, 2 * time.Second, []string{"gap", "a2"}},
+		"with all other keys":    {[]string{originsGap + numbered("2:b1", "9:a2")}, 0, []string{"gap", "a2", "b1"}},
+		"in a list of two reads": {[]string{originsGap + numbered("2:b1"), numbered("9:a2")}, 100 * time.Millisecond, []string{"gap", "a2", "b1"}},
+	} {
+		for _, isSuccessor := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, isSuccessor), func(t *testing.T) {
+				play(t, fmt.Sprintf(resendingFeed, ""), func(s *stage) {
+					p := s.origin.WantRequest("").Open().Send(numbered("1:a1", "2:b1"))
+					time.Sleep(time.Minute / 2)
+					l := s.Listen("t", "")
+					if isSuccessor {
+						s.TakeOver(s.node)
+					} else {
+						p.Cut()
+					}
+					p = s.origin.WantRequest("2").Open()
+					for _, part := range c.parts {
+						p.Send(part)
+						time.Sleep(c.pause)
+					}
+					time.Sleep(time.Second)
+					l.WantChanges(c.want...)
+				})
+			})
+		}
+	}
+}
+
+func TestListOfValuesMayOmitAKey(t *testing.T) {
+	play(t, fmt.Sprintf(resendingFeed, ""), func(s *stage) {
+		p := s.origin.WantRequest("").Open().Send(numbered("1:a1", "2:b1", "3:c1"))
+		time.Sleep(time.Second)
+		l := s.Listen("t", "")
+		p.Cut()
+		p = s.origin.WantRequest("3").Open().Send(originsGap + numbered("2:b1"))
+		time.Sleep(2 * time.Second)
+		p.Send(numbered("3:c1"))
+		l.WantChanges("gap", "b1", "c1")
+	})
+}
+
 func TestRepeatedSnapshotClearsTheMark(t *testing.T) {
 	reset := "id: 1\nevent: reset\ndata: [" + value("a1") + "," + value("b1") + "]\n\n"
 	for _, settings := range []string{", snapshot: reset", ", snapshot: reset, updates: replace"} {
