@@ -71,16 +71,22 @@ const (
 	maxUnixSeconds = 1e11
 )
 
+// timeLayouts has RFC 3339, and the other offsets of ISO 8601: +0100, as from strftime, and +01, as from PostgreSQL.
+var timeLayouts = [...]string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07"}
+
 // parseTime does not quote the text, since a provider may echo a secret.
 func parseTime(text string) (time.Time, error) {
 	seconds, err := strconv.ParseFloat(text, 64)
 	if err != nil {
 		// RFC 3339, section 5.6, allows lower case, and a space before the time.
-		at, err := time.Parse(time.RFC3339, strings.Replace(strings.ToUpper(text), " ", "T", 1))
-		if err != nil || at.Unix() < minUnixSeconds {
-			return time.Time{}, errNoTime
+		text = strings.Replace(strings.ToUpper(text), " ", "T", 1)
+		for _, layout := range timeLayouts {
+			at, err := time.Parse(layout, text)
+			if err == nil && at.Unix() >= minUnixSeconds {
+				return at, nil
+			}
 		}
-		return at, nil
+		return time.Time{}, errNoTime
 	}
 	for _, perSecond := range [...]float64{1, 1e3, 1e6, 1e9} {
 		if s := seconds / perSecond; s >= minUnixSeconds && s < maxUnixSeconds {
