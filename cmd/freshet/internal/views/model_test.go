@@ -261,6 +261,8 @@ func (m *model) act() {
 		m.lose(s, m.random.IntN(2) == 0)
 	case n < 50 && len(s.values) > 0:
 		m.snapshot(s)
+	case n >= 94 && len(s.values) > 0:
+		m.publish(s.name, gapBody(s.name, new("")))
 	default:
 		m.publishAny(s)
 	}
