@@ -44,7 +44,7 @@ func outputOf(t *testing.T, args ...string) string {
 var flagHelp = regexp.MustCompile(`(?m)^  (-[\w-]+).*\n(?: {4}\t.*\n)*`)
 
 // summarizedCommands are those that few users need. The manual has only the first line of their help.
-var summarizedCommands = []string{"bench", "conform"}
+var summarizedCommands = []string{"conform"}
 
 // cliPage has the help of each command. A flag with the same help in several commands stands once, at the end.
 func cliPage(t *testing.T) string {

@@ -8,28 +8,49 @@ import (
 	"testing"
 )
 
-// namedByReleases is what the messages, alerts, charts, unit files, configuration files and npm
-// READMEs of releases 0.1.0 to 0.4.0 name. They stay installed, so never remove a line.
+// namedByReleases is what the messages, alerts, charts, unit files, configuration files, clients and
+// READMEs of releases 0.1.0 to 0.6.0 name. They stay installed, so never remove a line.
 var namedByReleases = []string{
+	"cmd/freshet/internal/conform/README.md#testing-a-client",
+	"cmd/freshet/internal/conform/README.md#the-delta-format",
 	"deploy/README.md",
+	"deploy/kubernetes/README.md",
+	"docs/guides/apps.md",
+	"docs/guides/cdn.md",
 	"docs/guides/llm-responses.md",
 	"docs/guides/react.md",
 	"docs/operations/deployment.md",
+	"docs/operations/deployment.md#in-a-container",
 	"docs/operations/kubernetes.md",
 	"docs/operations/mirrors.md",
+	"docs/operations/monitoring.md",
+	"docs/operations/proxies.md",
 	"docs/operations/regions.md",
+	"docs/operations/runbook.md",
+	"docs/operations/upgrading.md#compatibility",
+	"docs/performance.md",
+	"docs/reference/admin.md",
+	"docs/reference/app-clients.md",
+	"docs/reference/deltas.md",
+	"docs/reference/guarantees.md",
 	"docs/reference/http-api.md",
+	"docs/reference/limits.md",
 	"docs/reference/publishers.md",
 	"docs/reference/script.md",
+	"docs/reference/websocket.md",
+	"docs/reference/writing-a-client.md#testing-a-client",
+	"docs/three-relays.md",
 	"kubernetes.md",
-	"sizing.md",
 	"runbook.md#freshetcertificateexpires",
+	"runbook.md#freshetcertificatereloadfailed",
 	"runbook.md#freshetclusterdivided",
+	"runbook.md#freshetclusterdown",
 	"runbook.md#fresheteventslate",
 	"runbook.md#freshetfeeddown",
 	"runbook.md#freshetfeedsdiffer",
 	"runbook.md#freshetfeedsilent",
 	"runbook.md#freshethistorynotwritten",
+	"runbook.md#freshetmajoritylost",
 	"runbook.md#freshetmirrorcutoff",
 	"runbook.md#freshetmirrortopicsdisconnected",
 	"runbook.md#freshetnearlyfull",
@@ -40,10 +61,12 @@ var namedByReleases = []string{
 	"runbook.md#freshetstateloseskeys",
 	"runbook.md#freshettakeoversrepeat",
 	"runbook.md#freshettopicsatrisk",
+	"runbook.md#freshettopicspartial",
 	"runbook.md#freshetviewbehind",
 	"runbook.md#freshetviewersmissevents",
 	"runbook.md#freshetviewersturnedaway",
 	"runbook.md#freshetviewlosesevents",
+	"sizing.md",
 }
 
 // The pages and headings that a release or the current source names outside the manual exist.

@@ -22,7 +22,7 @@ func readPage(t *testing.T, page string) string {
 	return string(text)
 }
 
-// manualPages returns the README, the clients' protocol and every page under docs.
+// manualPages returns the README, the pointer to the clients' protocol and every page under docs.
 func manualPages() []string {
 	top, _ := fs.Glob(repository, "docs/*.md")
 	nested, _ := fs.Glob(repository, "docs/*/*.md")

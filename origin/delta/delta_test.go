@@ -110,7 +110,7 @@ func TestDecoderOfTheManual(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("python3 is not here: make tools installs it")
 	}
-	program, err := os.ReadFile("../../cmd/freshet/internal/conform/apply_delta.py")
+	program, err := os.ReadFile("../../docs/examples/apply_delta.py")
 	if err != nil {
 		t.Fatal(err)
 	}

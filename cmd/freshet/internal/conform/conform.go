@@ -1,5 +1,5 @@
 // Package conform is the conformance suite for clients that keep a keyed state over WebSocket. It
-// checks the rules in this folder's README.md. "freshet help conform" has the adapter's protocol.
+// checks the rules in docs/reference/writing-a-client.md. "freshet help conform" has the adapter's protocol.
 //
 //	scenario ─ commands ─▶ adapter ─▶ client ─▶ rig.Proxy ─▶ rig.Relay
 //	    ▲──── reports ───────┘

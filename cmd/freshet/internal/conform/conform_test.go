@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -183,7 +184,7 @@ func TestEachOmissionFails(t *testing.T) {
 
 // The protocol has at most eight rules, and the suite has a group of scenarios for each.
 func TestEachRuleHasScenarios(t *testing.T) {
-	page, err := os.ReadFile("README.md")
+	page, err := os.ReadFile(filepath.Join(checkout, "docs/reference/writing-a-client.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-"""A decoder for freshet's deltas; see README.md#the-delta-format."""
+"""A decoder for freshet's deltas; see docs/reference/writing-a-client.md#the-delta-format."""
 
 import re, struct
 
