@@ -12,7 +12,18 @@ import (
 
 // A template's event_timeout counts only while a topic has viewers. A Source keeps that time from one pull to the
 // next. Where the Source is new, after a failover, a reload or a restart, two things say how much has passed at
-// least: since when the relays have had viewers, and what earlier pulls have recorded.
+// least: since when the relays have had viewers, and what earlier pulls have recorded. Time in which no
+// relay runs is time without viewers.
+//
+// A poll keeps the time running for topics.linger. If an event arrives during a poll, the time after that poll
+// counts only if another follows within topics.linger.
+//
+// The first response for a frozen topic has the mark, with its original since, so it waits for the record. Right
+// after another relay has failed, that takes about half a second if it was killed, and two if it hangs.
+//
+// Releases before 0.6.0 record nothing. After an upgrade the time starts again, unless the topic has had an event
+// and another relay still shows the mark. Then all time since that event counts, as it does if a relay crashes
+// while the topic is down and before its first record.
 
 const watchedQuestion cluster.Question[string, time.Duration] = "feed-watched-for"
 

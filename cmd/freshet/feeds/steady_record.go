@@ -11,7 +11,8 @@ type progress struct {
 	origin.Bookmark
 	backlog bool // see origin.Source.Backlog
 	// silence is how much of event_timeout had passed when the last key was released. It replaces LastEvent
-	// while no keys are wanted, and is 0 otherwise.
+	// while no keys are wanted, and is 0 otherwise. So keys that were wanted when the last relay stopped count
+	// as wanted until one runs again.
 	silence time.Duration
 	isOld   bool // an older release has recorded it, so time without keys may have followed LastEvent
 }

@@ -13,7 +13,7 @@ type Cause struct {
 	Text string `json:"text"` // whole sentences, with the evidence and what remains open
 }
 
-// A Code names a kind of cause. docs/reference/admin.md explains each.
+// A Code names a kind of cause. docs/operations/troubleshooting.md explains each.
 type Code string
 
 // The codes.
