@@ -29,7 +29,8 @@
 // need not be parsed from text. Questions of operators are requests of their own, on the same listener.
 //
 // On a link that may be slow, topics take turns (link_queue.go), and an edge skips what has waited too long (link_lag.go). A link with an
-// edge outlasts TCP's retransmissions, and a far one asks for BBR (link_route.go).
+// edge outlasts TCP's retransmissions, and a far one asks for BBR (link_route.go), which it brakes when the path's queue
+// overflows (link_overflow.go).
 //
 // An operator gets a log line for each event, not for each topic. roster logs which relays join, drain, leave, are lost and come back.
 // changes logs how many topics changed hands, and whether topics lack a standby. joinFailures logs why a relay cannot join the others.

@@ -67,6 +67,12 @@ func (l *link) tuneSocket() {
 	if l.congestion.Load() == nil && l.measured.Load() {
 		l.congestion.Store(new(s.raw.chooseCongestionControl()))
 	}
+	if l.congestionControl() == "bbr" && (l.lag() > 0 || l.out.brake.limit != 0) { // a thin link causes no overflow
+		sample, ok := s.raw.samplePath()
+		if ok && l.out.brake.update(sample, time.Duration(l.age())) {
+			s.raw.limitRate(l.out.brake.limit)
+		}
+	}
 }
 
 // congestionControl returns the name of the algorithm with which this side sends; "": it is not known.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math"
 	"net"
 	"syscall"
 	"time"
@@ -104,4 +105,36 @@ func (s *rawSocket) chooseCongestionControl() (name string) {
 		name, _ = unix.GetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 	})
 	return name
+}
+
+// samplePath may be called only if the connection has BBR.
+func (s *rawSocket) samplePath() (sample pathSample, ok bool) {
+	_ = s.conn.Control(func(fd uintptr) { // a closed connection has no sample
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err != nil {
+			return
+		}
+		bbr, err := unix.GetsockoptTCPCCBBRInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_CC_INFO)
+		if err != nil {
+			return
+		}
+		ok = true
+		sample = pathSample{
+			segments: info.Data_segs_out, retransmitted: info.Total_retrans,
+			queueing: (time.Duration(info.Rtt) - time.Duration(info.Min_rtt)) * time.Microsecond,
+			rate:     uint64(bbr.Bw_hi)<<32 | uint64(bbr.Bw_lo),
+		}
+	})
+	return sample, ok
+}
+
+// limitRate limits the bytes that the kernel sends in a second; 0: no limit.
+func (s *rawSocket) limitRate(bytes uint64) {
+	limit := -1
+	if bytes > 0 && bytes <= math.MaxInt32 {
+		limit = int(bytes)
+	}
+	_ = s.conn.Control(func(fd uintptr) { // a closed connection needs no limit
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, limit)
+	})
 }

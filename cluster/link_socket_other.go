@@ -17,3 +17,5 @@ func (*rawSocket) tryWrite([]byte) int             { return 0 }
 func (*rawSocket) limitUnsent(int)                 {}
 func (*rawSocket) chooseCongestionControl() string { return "" }
 func (*rawSocket) awaitRoom() error                { return nil }
+func (*rawSocket) samplePath() (pathSample, bool)  { return pathSample{}, false }
+func (*rawSocket) limitRate(uint64)                {}

@@ -18,6 +18,7 @@ type linkOutput struct {
 	mayBlock   bool   // the writer holds the lock
 
 	isUnsentLimited bool // see tuneSocket
+	brake           overflowBrake
 }
 
 // wireWriter counts bytes, and notes when the peer last accepted some.
