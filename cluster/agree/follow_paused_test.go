@@ -3,35 +3,38 @@ package agree
 import (
 	"testing"
 	"time"
+
+	"freshet/ringbuf"
 )
 
-// An owner wakes from a pause, and has not heard yet that it was replaced. It is also the region's parent, so a follower of the new
-// owner asks it for the log. Nothing was committed on two branches, so nothing may be merged.
-func TestFollowerIgnoresAReplacedOwner(t *testing.T) {
-	s := newScenario(t, "abcd", smallRing)
-	s.publish("d", "first")
-	s.connect("bcd")
-	s.names = s.names[1:] // a is paused
-	s.pass(5 * time.Second)
-	s.publish("d", "k=1#1 k=2#2")
+// The viewers of a paused owner stay connected. They lose only what the others no longer retain when it wakes.
+func TestViewersOfAPausedOwnerGetAGapOnlyBeyondRetention(t *testing.T) {
+	for meanwhile, want := range map[string]string{"1 2 3 4": "1 2 3 4", "1 2 3 4 5 6": "GAP 3 4 5 6"} {
+		s := newScenario(t, "abc", ringbuf.Rule{Limits: Limits{Events: 4}})
+		s.publish("a", "seen")
+		place, route := Place{At: s.log("a").position(1)}, Route{After: 1}
+		s.onDecision = func(at string, d Decision) {
+			if replace, ok := d.(Replace); ok && at == "a" {
+				route = replace.Route(place)
+			}
+		}
 
-	// It wakes, reads the publishes that were sent to it first, and reaches only d.
-	s.names = []string{"a", "b", "c", "d"}
-	s.side["a"] = "ad"
-	for _, text := range []string{"k=1#1", "k=2#2"} {
-		e := scripted(text)
-		e.Key = KeyOf(e.ID)
-		s.relays["a"].Publish(s.now, s.topic, []Entry{e}, 0)
+		s.connect("b", "c")
+		s.names = []string{"b", "c"}
+		s.split("bc")
+		s.publish("b", meanwhile)
+
+		s.names = []string{"a", "b", "c"}
+		s.relays["a"].LinkDown(s.now, "b")
+		s.relays["a"].LinkDown(s.now, "c")
+		s.side["a"] = "a"
+		s.connect("abc")
+		s.pass(10 * time.Second)
+
+		got := s.tailOf("a", route.After)
+		if route.Found == Evicted {
+			got = "GAP " + got
+		}
+		s.want("the viewer's events after "+meanwhile, got, want)
 	}
-	d := s.relays["d"]
-	s.side["d"] = "abcd"
-	d.LinkUp(s.now, "a")
-	d.View(s.now, membersOf("abcd"))
-	d.Receive(s.now, d.topics[s.topic].up.parent, Reset{Topic: Topic(s.topic)})
-	s.want("the relay that d asks", d.topics[s.topic].up.parent, "a")
-	s.deliver()
-
-	s.split("abcd")
-	s.publish("d", "last")
-	s.want("events", s.tailOf("d", 0), "first k=1#1 k=2#2 last")
 }

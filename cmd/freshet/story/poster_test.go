@@ -76,11 +76,16 @@ func post(t testing.TB, name, topic string, rate float64, count int, where func(
 	return p
 }
 
+// maxArrears is how much of its schedule a poster makes up for. After minutes on a busy machine, all of it
+// could be more than a topic retains, and the viewers of a paused relay would rightly get a gap.
+const maxArrears = 10 * time.Second
+
 func (p *poster) run(ctx context.Context, count int) {
 	began := time.Now()
 	for number := 1; count == 0 || number <= count; number++ {
 		if p.rate > 0 {
 			due := began.Add(time.Duration(float64(number-1) / p.rate * float64(time.Second)))
+			began = began.Add(max(time.Since(due)-maxArrears, 0))
 			select {
 			case <-time.After(time.Until(due)):
 			case <-ctx.Done():
