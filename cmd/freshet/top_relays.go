@@ -32,12 +32,15 @@ type relayLoad struct {
 	absence     string      // see absenceOf; "" = it has responded
 	before, now node.Census // before is zero if it did not respond then; an absent one has only now.Region
 	isBehind    bool        // its viewers lack events that another relay had at the earlier census
+	wasSlow     bool        // it was slowToRespond then, so its delay is not known
 }
 
 // relayLoads returns all relays, absent ones included, by region and name.
 func relayLoads(before, now node.Censuses) (loads []relayLoad) {
 	for name, c := range now {
-		loads = append(loads, relayLoad{name: name, before: before[name], now: c, isBehind: lacksEvents(name, before, now)})
+		loads = append(loads, relayLoad{
+			name: name, before: before[name], now: c, isBehind: lacksEvents(name, before, now), wasSlow: wasSlow(name, before),
+		})
 		for _, m := range c.Missing {
 			loads = append(loads, relayLoad{name: m.Name, absence: absenceOf(m), now: node.Census{Region: m.Region}})
 		}
@@ -57,6 +60,16 @@ func absenceOf(m cluster.MemberStatus) string {
 		return slowToRespond
 	}
 	return "no response"
+}
+
+func wasSlow(name string, before node.Censuses) bool {
+	isSlow := func(m cluster.MemberStatus) bool { return m.Name == name && absenceOf(m) == slowToRespond }
+	for _, c := range before {
+		if slices.ContainsFunc(c.Missing, isSlow) {
+			return true
+		}
+	}
+	return false
 }
 
 // lacksEvents finds a relay that gets no events, and so has no deliveries to time. A topic whose first
@@ -117,6 +130,8 @@ func (r relayLoad) problems() (list []string) {
 	}
 	if r.isBehind || r.delay() >= lateDelay {
 		list = append(list, "late")
+	} else if r.wasSlow {
+		list = append(list, slowToRespond)
 	}
 	if fullness(r) >= nearlyFullPart {
 		list = append(list, "nearly full")

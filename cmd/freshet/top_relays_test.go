@@ -63,3 +63,12 @@ virginia  1 of 2  100      1.5s   10%   hung: no response; slow: late
 		t.Error(d)
 	}
 }
+
+// Behind a congested path only some responses come in time, and one alone shows no delay.
+func TestTopDoesNotCallARelayReadyThatWasJustSlow(t *testing.T) {
+	before := node.Censuses{"hub": {Missing: []cluster.MemberStatus{{Name: "edge", State: "ready", Link: &cluster.LinkStatus{}}}}}
+	edge := relayLoads(before, node.Censuses{"hub": {}, "edge": {}})[0]
+	if d := cmp.Diff([]string{slowToRespond}, edge.problems()); d != "" {
+		t.Error(d)
+	}
+}

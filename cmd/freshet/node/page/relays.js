@@ -45,6 +45,7 @@ function judge(relay, all) {
   const problems = [];
   if (now.ready) problems.push("not ready");
   if (isBehind || delay >= lateSeconds) problems.push("late");
+  else if (wasSlow(name, all)) problems.push(slowToRespond);
   if ((fullness([relay]) ?? 0) >= nearlyFullPart) problems.push("nearly full");
   return { name, region: now.region, version: now.version ?? "older release", relay, delay, isBehind, problems };
 }
@@ -60,6 +61,10 @@ function absenceOf(state, quietSeconds = Infinity) {
   if (state === "lost") return "lost";
   return quietSeconds < maxQuietSeconds ? slowToRespond : "no response";
 }
+
+/** A relay that missed the previous sample has no known delay. @param {string} name @param {Relay[]} all */
+const wasSlow = (name, all) => all.flatMap(r => r.before.missing ?? [])
+  .some(m => m.name === name && absenceOf(m.state, m.link?.quiet_seconds) === slowToRespond);
 
 /** Finds a relay that gets no events, and so has no deliveries to time. @param {Relay} relay @param {Relay[]} all */
 function lacksEvents({ now, before }, all) {
