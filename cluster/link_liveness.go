@@ -90,6 +90,16 @@ func (ls *Links) delay(name string) time.Duration {
 	return max(time.Duration(p.link.delay.Load()), 0)
 }
 
+// shortestTrip returns the least round-trip time that the link to a relay has had; 0 if none was measured.
+func (ls *Links) shortestTrip(name string) time.Duration {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if p := ls.peers[name]; p != nil && p.link != nil {
+		return max(time.Duration(p.link.shortest.Load()), 0)
+	}
+	return 0
+}
+
 // reportLost calls onDown for relays that have had no link for pingEvery: a broken link may be back
 // in a moment.
 func (ls *Links) reportLost(ctx context.Context) {

@@ -24,8 +24,9 @@ const (
 
 // topicMetrics counts topics whenever metrics are read.
 type topicMetrics struct {
-	node *Node
-	desc *prometheus.Desc
+	node    *Node
+	desc    *prometheus.Desc
+	backlog *prometheus.Desc
 }
 
 func newTopicMetrics(n *Node) *topicMetrics {
@@ -33,10 +34,15 @@ func newTopicMetrics(n *Node) *topicMetrics {
 		"held: in any part; owned: it orders their events; standby: it has the copy that takes over. "+
 		"Of those owned, alone: no other relay in view may own them, so there is no copy; "+
 		"without_standby: other relays may, but none has a copy yet. Of the others, without_owner: the owner is gone, or not found yet. "+
-		"These last three do not count topics without events.", []string{"standing"}, nil)}
+		"These last three do not count topics without events.", []string{"standing"}, nil),
+		prometheus.NewDesc("freshet_cluster_backlog_topics", "Topics that wait here for their turn to get an owner or a standby, or to move, "+
+			"after a relay has come or gone. A topic that is in use does not wait for a repair.", nil, nil)}
 }
 
-func (s *topicMetrics) Describe(descs chan<- *prometheus.Desc) { descs <- s.desc }
+func (s *topicMetrics) Describe(descs chan<- *prometheus.Desc) {
+	descs <- s.desc
+	descs <- s.backlog
+}
 
 func (s *topicMetrics) Collect(metrics chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -48,6 +54,7 @@ func (s *topicMetrics) Collect(metrics chan<- prometheus.Metric) {
 	for is, n := range map[standing]int{held: c.Topics, owned: c.Owned, standsBy: c.Standby, ownedAlone: c.Alone, withoutStandby: c.Unsafe, withoutOwner: c.Lost} {
 		metrics <- prometheus.MustNewConstMetric(s.desc, prometheus.GaugeValue, float64(n), string(is))
 	}
+	metrics <- prometheus.MustNewConstMetric(s.backlog, prometheus.GaugeValue, float64(c.Backlog))
 }
 
 // newSettingsMetric counts the relays that have other settings.

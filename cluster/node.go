@@ -190,6 +190,7 @@ func (n *Node) Run(ctx context.Context) error {
 	syncQuestion.Handle(n, n.answerSync)
 	n.openLinks(ctx, identity)
 	n.relay.SetRoundTrip(n.links.delay)
+	n.relay.SetDistance(n.links.shortestTrip)
 	n.relay.SetLinkLag(n.links.lagFrom)
 	n.lag = newLagWatch(n.Log, n.Metrics)
 	n.roster = newRoster(n.Name, n.Log, n.links.silentFor)

@@ -64,7 +64,7 @@ func newLagWatch(log *slog.Logger, r prometheus.Registerer) *lagWatch {
 func (n *Node) watchLag(ctx context.Context) error {
 	timer := time.NewTimer(untilPing())
 	defer timer.Stop()
-	hasWarned := false
+	var roles roleWarnings
 	for ticks := 1; ; ticks++ {
 		select {
 		case <-ctx.Done():
@@ -80,8 +80,8 @@ func (n *Node) watchLag(ctx context.Context) error {
 				}
 			})
 		}
-		if !hasWarned && ticks%(3*echoEvery) == 0 {
-			hasWarned = n.warnOfMissingRoles()
+		if ticks%(3*echoEvery) == 0 {
+			roles.check(n)
 		}
 		timer.Reset(untilPing())
 	}

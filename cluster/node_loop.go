@@ -224,6 +224,8 @@ func (n *Node) carryOut(out agree.Output) {
 			}
 		case agree.Backfill:
 			n.tellBackfill(d)
+		case agree.Deferred:
+			n.tellDeferred(d)
 		case agree.Over:
 			if IsTopic(d.Topic) {
 				n.Rings.LogEnded(d.Topic, d.Erased)

@@ -53,6 +53,18 @@ type backfillObserver interface {
 	LogBackfilled(topic string, log *ringbuf.Ring)
 }
 
+// deferralObserver is an optional part of Rings.
+type deferralObserver interface {
+	// LogDeferred says whether an open log may be outdated, because it awaits its repair. Open ends that soon.
+	LogDeferred(topic string, isWaiting bool)
+}
+
+func (n *Node) tellDeferred(d agree.Deferred) {
+	if observer, ok := n.Rings.(deferralObserver); ok && IsTopic(d.Topic) {
+		observer.LogDeferred(d.Topic, d.IsWaiting)
+	}
+}
+
 func (n *Node) tellBackfill(d agree.Backfill) {
 	if observer := n.Rings.(backfillObserver); d.IsPending {
 		observer.LogLacksOlder(d.Topic)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"time"
 
 	"freshet/cluster/agree"
@@ -31,4 +32,55 @@ func (n *Node) warnOfMissingRoles() bool {
 		}
 	}
 	return false
+}
+
+// enoughHubs is the number with which a topic's owner and standby stay hubs while one hub is away.
+const enoughHubs = 3
+
+// countHubs returns how many relays may own topics once they are ready, and how many edges there are.
+func countHubs(members []Member) (hubs, edges int) {
+	byRole := map[agree.Role]int{}
+	for _, m := range members {
+		byRole[m.Role]++
+	}
+	hubs = cmp.Or(byRole[agree.Hub], byRole[agree.Any])
+	return hubs, byRole[agree.Edge]
+}
+
+// costOfFewHubs says what a hub's absence will cost, if that involves an edge; else it is empty.
+func costOfFewHubs(members []Member) string {
+	const advice = "; run three hubs, see docs/operations/regions.md"
+	switch hubs, edges := countHubs(members); {
+	case edges == 0:
+		return ""
+	case hubs == 1:
+		return "with one hub, edges are the standbys: each publish waits for an edge, " +
+			"and no edge can take over while the hub is away" + advice
+	case hubs == 2:
+		return "with two hubs, edges become the standbys while one is away, also for a restart: " +
+			"all topics are copied to them, and each publish waits for an edge" + advice
+	}
+	return ""
+}
+
+// roleWarnings logs what is wrong with the relays' roles, each fault once.
+type roleWarnings struct {
+	isDistanceLogged bool
+	areHubsSettled   bool // there have been enough, or it is logged that there are not
+}
+
+func (w *roleWarnings) check(n *Node) {
+	if !w.isDistanceLogged {
+		w.isDistanceLogged = n.warnOfMissingRoles()
+	}
+	if w.areHubsSettled {
+		return
+	}
+	members := n.members.Alive()
+	hubs, _ := countHubs(members)
+	cost := costOfFewHubs(members)
+	if cost != "" {
+		n.Log.Warn(cost)
+	}
+	w.areHubsSettled = cost != "" || hubs >= enoughHubs
 }

@@ -19,6 +19,8 @@ type Status struct {
 
 	OtherFeeds []string `json:"other_feeds,omitempty"` // those of Differ whose feeds or views differ
 
+	FewHubs string `json:"few_hubs,omitempty"` // what it costs that there are edges and fewer than three hubs; none: nothing
+
 	Change *ChangeStatus `json:"last_change,omitempty"` // none: no topic has changed hands here
 
 	Outdated     []string            `json:"outdated,omitempty"`     // see Node.Outdated
@@ -120,6 +122,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	s.OtherFeeds = n.members.othersThat(n.members.hasOtherFeeds)
 	s.Outdated, s.Lacking, s.Incompatible = n.Outdated(), n.lackingFeatures(), n.links.incompatible()
 	alive := n.members.Alive()
+	s.FewHubs = costOfFewHubs(alive)
 	for _, m := range alive {
 		s.Members = append(s.Members, MemberStatus{
 			Name: m.Name, Region: m.Region, Role: m.Role.String(), State: m.State.String(), Gossip: m.Gossip, Links: m.Link,

@@ -18,7 +18,7 @@ type ownerState struct {
 
 	backed      bool // the standby answers, or the one before it did and was replaced by choice
 	synced      bool // the standby has answered Enlist, and gets each Append
-	changing    bool // replaceStandby has chosen this standby, which has not acknowledged anything yet
+	mustEnlist  bool // the connection to the standby is new, and Enlist was not sent on it yet
 	forceAppend bool // send an Append even if it is empty
 	watch       watchState
 
@@ -63,6 +63,15 @@ func (t *topic) safe() bool {
 	return t.empty() || o.alone || o.synced && o.acked >= o.copyMark
 }
 
+// awaitsEnlist reports whether no relay has been asked to stand by, on a connection that still stands.
+func (o *ownerState) awaitsEnlist() bool { return o.standby == "" || o.mustEnlist }
+
+// mayBeReplaced reports whether this is an owner that has lost its standby, and has not asked since
+// whether it still is the owner.
+func (t *topic) mayBeReplaced() bool {
+	return t.role == owner && !t.own.backed && t.own.awaitsEnlist() && !t.safe()
+}
+
 // await sends a message once everything that was appended so far is committed. For that the standby must also confirm that this relay
 // still is the owner.
 func (r *Relay) await(t *topic, to string, m Message) {
@@ -105,6 +114,12 @@ func (r *Relay) ensureStandby(t *topic) {
 	}
 	if o.standby != "" {
 		here := slices.Contains(eligible, o.standby)
+		if o.mustEnlist && r.reachable(o.standby) {
+			if !r.mayRepair(t) {
+				return
+			}
+			r.sendEnlist(t)
+		}
 		silent := !o.synced && r.isWorthReplacing(o.standby, o.enlistedAt) ||
 			len(o.flight) > 0 && r.isWorthReplacing(o.standby, o.flight[0].at)
 		switch {
@@ -123,6 +138,9 @@ func (r *Relay) ensureStandby(t *topic) {
 		default: // it leaves, or is gone
 			r.dismissStandby(t, r.cfg.Name)
 		}
+	}
+	if !r.mayRepair(t) {
+		return
 	}
 	next := ""
 	for _, n := range eligible {
@@ -183,13 +201,10 @@ func (r *Relay) replaceStandby(t *topic, want string) bool {
 		r.in(t, left)
 		return false
 	}
-	if r.moving >= r.cfg.Moves {
-		r.in(t, r.cfg.Pause)
+	if !r.takeTurn(t) {
 		return false
 	}
 	r.dismissStandby(t, r.cfg.Name)
-	r.moving++
-	o.changing = true
 	return true
 }
 
@@ -214,7 +229,7 @@ func (r *Relay) beginEpoch(t *topic) {
 // sendEnlist sends Enlist for the current epoch: first, and again after each new connection.
 func (r *Relay) sendEnlist(t *topic) {
 	o := t.own
-	o.synced, o.enlistedAt, o.flight = false, r.now, nil
+	o.synced, o.mustEnlist, o.enlistedAt, o.flight = false, false, r.now, nil
 	l := t.target()
 	r.send(o.standby, Enlist{Topic(t.name), o.epoch, o.confirmed, o.backed, o.missed, l.spans, l.head()})
 	r.at(t, r.now.Add(r.cfg.Silence))
@@ -230,7 +245,6 @@ func (r *Relay) dismissStandby(t *topic, newOwner string) {
 		r.send(o.standby, Dismiss{Topic(t.name), o.epoch, newOwner, t.target().visible})
 	}
 	o.standby, o.synced, o.flight = "", false, nil
-	r.standbyReplaced(o)
 }
 
 // failStandby dismisses a standby that did not answer, so that it is not the first choice for a while.
@@ -241,14 +255,6 @@ func (r *Relay) failStandby(t *topic) {
 	}
 	o.failed[o.standby], o.backed = r.now, false
 	r.dismissStandby(t, r.cfg.Name)
-}
-
-// standbyReplaced notes that replaceStandby's change is over, whether it worked or not.
-func (r *Relay) standbyReplaced(o *ownerState) {
-	if o.changing {
-		o.changing = false
-		r.moving--
-	}
 }
 
 func (r *Relay) onEnlisted(t *topic, from string, m Enlisted) {
@@ -295,7 +301,7 @@ func (r *Relay) replicate(t *topic) {
 		return
 	}
 	if !o.synced {
-		if o.standby == "" {
+		if o.awaitsEnlist() {
 			r.ensureStandby(t)
 		}
 		return
@@ -332,7 +338,6 @@ func (r *Relay) onAck(t *topic, from string, m Ack) {
 		}
 	}
 	o.acked, o.confirmed, o.live, o.backed, o.missed = m.Mark, o.epoch, true, true, ""
-	r.standbyReplaced(o)
 	r.tellOwnership(t)
 	r.commit(t, head)
 }

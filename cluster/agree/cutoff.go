@@ -3,8 +3,11 @@ package agree
 // CutOff lists, in no order, the topics that are held or wanted by subscribers here and get no
 // events, because this relay has no working path to their owner.
 func (r *Relay) CutOff() (names []string) {
-	for name, t := range r.topics {
+	for _, t := range r.list.all {
 		if !t.open && !t.opened {
+			continue
+		}
+		if t.waitsIn != noQueue && r.first(t) != "" { // it has not looked for its owner yet
 			continue
 		}
 		connected := r.complete(t)
@@ -15,7 +18,7 @@ func (r *Relay) CutOff() (names []string) {
 			connected = connected && r.reachable(t.up.parent)
 		}
 		if !connected {
-			names = append(names, name)
+			names = append(names, t.name)
 		}
 	}
 	return names

@@ -65,18 +65,22 @@ type Counts struct {
 	Alone   int `json:"alone"`           // of those owned: no other relay may own them
 	Unsafe  int `json:"without_standby"` // of those owned: no standby has the complete copy yet
 	Lost    int `json:"without_owner"`   // of those not owned: the owner is gone or not found yet
+	Backlog int `json:"backlog"`         // they wait for their turn to get an owner or a standby, or to move
 }
 
 // waiting returns how many topics lack an owner or a standby, and will soon have both.
 func (c Counts) waiting() int { return c.Unsafe + c.Lost }
+
+// countUnsafe is Counts.waiting, or the number of topics of which that is not known yet.
+func (r *Relay) countUnsafe() int { return max(r.Count().waiting(), r.list.unreviewed) }
 
 // KeysRemembered returns how many publishers' keys are remembered for topics that are owned here; see Config.Keys.
 func (r *Relay) KeysRemembered() int { return r.keys }
 
 // Count counts the topics held here. An empty topic cannot lose anything, so it lacks neither owner nor standby.
 func (r *Relay) Count() Counts {
-	c := Counts{Topics: len(r.topics)}
-	for _, t := range r.topics {
+	c := Counts{Topics: len(r.topics), Backlog: r.turns.waiting}
+	for _, t := range r.list.all {
 		empty := t.target().head() == 0
 		switch t.role {
 		case owner, sealed:

@@ -94,6 +94,11 @@
 // An owner that was only paused goes on sending events to its old standby. Because of its promise, that relay refuses them and names the
 // new owner. So the old owner steps down. Nobody has seen those events, and it publishes them again at the new owner.
 //
+// # Which topics go first
+//
+// A topic that somebody uses does all that at once. The others take turns, at a pace that keeps the queues short (turns.go), and have
+// one copy until then. A subscriber or a publisher at any relay ends the wait, since relays answer each other's requests at once.
+//
 // # After a partition
 //
 // During a partition each side has an owner and goes on. So there are two logs, equal up to the fork. When the sides see each other again,
@@ -133,6 +138,7 @@
 //	relay.go topic.go message.go decision.go         what goes in and out, and the state of a topic
 //	placement.go peers.go detour.go                  who should own a topic; who is here, and how to reach them
 //	takeover.go claim.go standby.go handover.go      how a topic gets an owner and a standby
+//	review.go turns.go                               in which order and at which pace all topics do
 //	publish.go commit.go end*.go                     how an event is committed, and how a topic ends
 //	follow*.go parent.go priority.go                 how the log comes to other relays
 //	merge*.go resume*.go log_route.go ids.go         how a lost branch is merged, and where subscribers go on

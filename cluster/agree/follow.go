@@ -53,7 +53,7 @@ func (r *Relay) follow(t *topic) {
 		r.at(t, u.retry)
 		return
 	}
-	if r.withholdsRestored(t) {
+	if r.withholdsRestored(t) || !r.mayRepair(t) {
 		return
 	}
 	to, direct := r.parent(t)
@@ -90,6 +90,9 @@ func (r *Relay) isParentLate(t *topic) bool {
 // is rare, because subscribers wait for a second if the new parent cannot serve.
 func (r *Relay) rejoin(t *topic) bool {
 	if t.empty() || r.hasExpired(t) { // no event crosses, and the owner would drop the topic during the change
+		return false
+	}
+	if !t.wanted() && !t.quiet.After(t.settled) { // nor does one cross here, and the new parent might have to copy the log
 		return false
 	}
 	u := &t.up
@@ -138,7 +141,7 @@ func (r *Relay) parent(t *topic) (to string, direct bool) {
 			return to, true
 		}
 	}
-	if t.up.skipRegional || len(t.awaitOwner) > 0 {
+	if t.up.skipRegional || len(t.awaitOwner) > 0 || !t.wanted() { // the region's parent would copy the log for nobody
 		return to, true
 	}
 	if p := r.regionalParent(t); p != "" && p != self && p != to {

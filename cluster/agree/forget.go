@@ -134,6 +134,9 @@ func (r *Relay) drop(t *topic) {
 		r.decide(Forget{t.name})
 	}
 	delete(r.topics, t.name)
+	r.list.remove(t)
+	r.turns.end(t)
+	r.turns.leaveQueue(t)
 	delete(r.backfills, t.name)
 	delete(r.skipping, t.name)
 	if r.absence != nil {

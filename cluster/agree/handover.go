@@ -26,6 +26,10 @@ func (r *Relay) handOver(t *topic) {
 		r.in(t, left)
 		return
 	}
+	isUrgent := !r.self().State.Active() && r.isInUse(t)
+	if !isUrgent && !r.takeTurn(t) {
+		return
+	}
 	t.role, o.sealed = sealed, r.now
 	r.send(to, Seal{Topic(t.name), o.epoch})
 	r.at(t, r.now.Add(r.cfg.Silence))

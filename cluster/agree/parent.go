@@ -38,6 +38,9 @@ func (r *Relay) onFollow(t *topic, from string, m Follow) {
 		put(&t.awaitOwner, from, true)
 		return
 	}
+	if t.mayBeReplaced() { // the follower would trust its log until its turn comes
+		r.verify(t)
+	}
 	l := t.target()
 	switch serves := r.serves(t, m); {
 	case serves && t.role != owner && m.Head > l.head() && m.Lineage.newest() == l.spans.newest():

@@ -132,7 +132,7 @@ func (r *Relay) resetLink(name string) {
 	r.mostReached = max(r.mostReached, r.Reached())
 	r.countMajority()
 	r.askWhatIsForgotten(name)
-	for _, t := range r.sorted() {
+	for _, t := range r.list.all {
 		r.resetPeer(t, name)
 	}
 	r.reconcileAll()

@@ -27,7 +27,7 @@ type Config struct {
 	Settle   time.Duration // a relay that joined gets no topics before this; 2 s
 	KeyAge   time.Duration // publish keys are remembered for at least this long; 2 min
 	Pause    time.Duration // between two attempts of anything; 100 ms
-	Moves    int           // how many topics may be moving from here to the relay that should own them; 256
+	Moves    int           // how many topics may have their turn at once (turns.go); 4096
 	Queue    int           // how many events may wait here for one topic's owner; 65536
 	Batch    int           // how many events a message to an owner may have; 4096
 	Topics   int           // how many topics that have events may be held here; see TopicsFull; 0: no limit
@@ -58,7 +58,6 @@ type Relay struct {
 	ticket       uint64    // the last number given to a request or used for a key
 	key          Key       // of events that clients publish here without a key
 	counted      uint64    // the highest number given under key in a topic that was dropped here since
-	moving       int       // topics whose standby is being replaced by the relay that should own them
 
 	peers       map[string]*peer   // by name; see peers.go
 	views       uint64             // counts changes of who is here and who can be reached
@@ -74,10 +73,13 @@ type Relay struct {
 	surveyed   map[string]Surveyed // each relay's latest answer; see Unsafe
 	surveyedAt uint64              // views when surveyed was last emptied
 
-	roundTrip func(peer string) time.Duration // see SetRoundTrip; nil: all are zero
-	linkLag   func(peer string) time.Duration // see SetLinkLag; nil: all are zero
+	roundTrip    func(peer string) time.Duration // see SetRoundTrip; nil: all are zero
+	shortestTrip func(peer string) time.Duration // see SetDistance; nil: all are zero
+	linkLag      func(peer string) time.Duration // see SetLinkLag; nil: all are zero
 
 	topics   map[string]*topic
+	list     topicList // see review.go
+	turns    turns
 	filled   int                    // topics that are not empty
 	victims  victims                // see makeRoom
 	keys     int                    // publishers' keys that are remembered for topics owned here
@@ -90,11 +92,12 @@ type Relay struct {
 	backfills  map[string]*backfill   // the same
 	skipping   map[string]bool        // the same: the next copy is to begin at the state
 
-	fixedRule ringbuf.Rule // of logs to which Config.Rules do not apply
-	memory    memory
-	displaced displaced
-	statePart int // bytes; statePartBytes except in tests
-	olderPart int // bytes; olderPartBytes except in tests
+	fixedRule  ringbuf.Rule // of logs to which Config.Rules do not apply
+	memory     memory
+	displaced  displaced
+	statePart  int // bytes; statePartBytes except in tests
+	reviewStep int // topics; reviewedPerCall except in tests
+	olderPart  int // bytes; olderPartBytes except in tests
 
 	expirySuspended func(name string, fed bool) bool // see SuspendExpiry; nil: never
 
@@ -152,7 +155,7 @@ func New(cfg Config) *Relay {
 	def(&cfg.ForgetKeys, cfg.Forget)
 	def(&cfg.Ended, time.Hour)
 	if cfg.Moves == 0 {
-		cfg.Moves = 256
+		cfg.Moves = 4096
 	}
 	if cfg.Queue == 0 {
 		cfg.Queue = 1 << 16
@@ -166,10 +169,12 @@ func New(cfg Config) *Relay {
 		transits: map[transit]uint64{},
 		topics:   map[string]*topic{},
 		promises: map[string]keptPromise{},
+		turns:    turns{window: minWindow},
 	}
 	r.key = r.newKey()
 	r.mostReached = r.Reached()
 	r.fixedRule.Limits, r.statePart, r.olderPart = cfg.Limits, statePartBytes, olderPartBytes
+	r.reviewStep = reviewedPerCall
 	return r
 }
 
@@ -293,25 +298,33 @@ func (r *Relay) Tick(now time.Time) {
 	if !r.detourDue.IsZero() && !r.detourDue.After(r.now) {
 		r.makeDetours()
 	}
+	r.giveTurns()
+	r.reviewSome()
 	r.flush()
 }
 
 // Next returns when Tick has something to do; zero: never.
-func (r *Relay) Next() time.Time {
-	if len(r.timers) > 0 && (r.detourDue.IsZero() || r.timers[0].at.Before(r.detourDue)) {
-		return r.wall(r.timers[0].at)
-	}
-	return r.wall(r.detourDue)
-}
+func (r *Relay) Next() time.Time { return r.NextWithin(0) }
 
 // NextWithin is Next, or up to slack later, so that one Tick serves many timers. The short timers
 // that pace batches stay exact.
 func (r *Relay) NextWithin(slack time.Duration) time.Time {
-	if len(r.timers) == 0 || !r.timers[0].at.After(r.urgent) || !r.detourDue.IsZero() {
-		return r.Next()
+	if r.list.unreviewed > 0 {
+		return r.wall(r.now)
 	}
-	step := instant(slack)
-	return r.wall((r.timers[0].at + step - 1) / step * step)
+	var due instant
+	if len(r.timers) > 0 {
+		due = r.timers[0].at
+	}
+	if step := instant(slack); step > 0 && due.After(r.urgent) {
+		due = (due + step - 1) / step * step
+	}
+	for _, other := range [...]instant{r.detourDue, r.turnsDue()} {
+		if due.IsZero() || !other.IsZero() && other.Before(due) {
+			due = other
+		}
+	}
+	return r.wall(due)
 }
 
 // Batch groups several calls: what they append and commit is sent together.
@@ -344,10 +357,12 @@ func (r *Relay) Recycle(out Output) {
 }
 
 // Busy returns how many topics keep this relay from leaving: it owns them, stands by for them, or holds events of a lost branch.
+// Those that still await a repair count too, since this relay may have their only copy.
 func (r *Relay) Busy() int {
 	n := 0
-	for _, t := range r.topics {
-		if t.role != follower || len(t.unmerged) > 0 {
+	for i, t := range r.list.all {
+		awaitsRepair := i < r.list.unreviewed || t.hasTurn || t.waitsIn != noQueue
+		if t.role != follower || len(t.unmerged) > 0 || awaitsRepair {
 			n++
 		}
 	}
@@ -355,15 +370,6 @@ func (r *Relay) Busy() int {
 }
 
 func (r *Relay) decide(d Decision) { r.out.Decisions = append(r.out.Decisions, d) }
-
-// reconcileAll follows a change of who is here.
-func (r *Relay) reconcileAll() {
-	r.makeDetours()
-	for _, t := range r.sorted() {
-		r.reconcile(t)
-	}
-	r.flush()
-}
 
 // sorted returns the topics by name, so that the same inputs always give the same run.
 func (r *Relay) sorted() []*topic {

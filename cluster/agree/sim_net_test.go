@@ -429,6 +429,9 @@ func (w *world) boot(n *node) {
 	if w.seed%5 == 3 {
 		n.r.statePart = 200 // followers fetch most states in parts
 	}
+	if w.seed%3 == 2 { // topics wait for each other
+		n.r.cfg.Moves, n.r.reviewStep = 1, 1
+	}
 	if w.seed%2 == 1 {
 		n.r.SetRoundTrip(n.roundTrip)
 	}

@@ -26,7 +26,7 @@ func (r *Relay) Unsafe() map[string]int {
 		r.surveyed, r.surveyedAt = map[string]Surveyed{}, r.views
 	}
 	unsafe := map[string]int{}
-	if n := r.Count().waiting(); n > 0 {
+	if n := r.countUnsafe(); n > 0 {
 		unsafe[r.cfg.Name] = n
 	}
 	for _, m := range r.members(false) {
@@ -43,6 +43,6 @@ func (r *Relay) Unsafe() map[string]int {
 
 func (r *Relay) onSurvey(from string) {
 	if p := r.peers[from]; p != nil {
-		r.send(from, Surveyed{p.State, uint64(r.Count().waiting())})
+		r.send(from, Surveyed{p.State, uint64(r.countUnsafe())})
 	}
 }

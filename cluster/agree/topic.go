@@ -26,13 +26,16 @@ func (r role) String() string {
 type topic struct {
 	name            string
 	role            role
-	marked          bool   // is in Relay.dirty
-	filled          bool   // is counted in Relay.filled
-	open, pinned    bool   // wanted by subscribers here; by a hold of this process
-	unmergedPartial bool   // see Offer.Partial
-	awaitsMerge     bool   // subscribers here may have read an unmerged branch; see merge_abandoned.go
-	opened          bool   // this process was told Opened
-	over            Ending // this process was told Over
+	marked          bool      // is in Relay.dirty
+	hasTurn         bool      // see turns.go
+	waitsIn         queueName // for a turn
+	filled          bool      // is counted in Relay.filled
+	open, pinned    bool      // wanted by subscribers here; by a hold of this process
+	unmergedPartial bool      // see Offer.Partial
+	awaitsMerge     bool      // subscribers here may have read an unmerged branch; see merge_abandoned.go
+	opened          bool      // this process was told Opened
+	isDeferred      bool      // this process was told Deferred
+	over            Ending    // this process was told Over
 
 	rule     *ringbuf.Rule // never nil
 	held     *holding      // nil: it is not accounted for; see memory.go
@@ -42,6 +45,7 @@ type topic struct {
 	due     instant // when reconcile must look at it next
 	keys    int32   // publishers' keys, as counted in Relay.keys
 	victim  int32   // 1 + its index in Relay.victims; 0: it is not there
+	index   int32   // in Relay.list
 	ranking ranking
 
 	log      *Log                  // what subscribers here read
@@ -95,6 +99,7 @@ func (r *Relay) topic(name string) *topic {
 	t.promise = r.promises[name].promise
 	delete(r.promises, name)
 	r.topics[name] = t
+	r.list.add(t)
 	return t
 }
 
@@ -172,6 +177,7 @@ func (r *Relay) reconcile(t *topic) {
 	if !t.marked { // else flush does it, after it has committed
 		r.resume(t)
 	}
+	r.finishTurn(t)
 	r.forget(t)
 }
 
@@ -206,6 +212,7 @@ func (r *Relay) announce(t *topic) {
 		}
 		r.decide(Opened{t.name, t.log.visibleRing()})
 	}
+	r.announceDeferral(t)
 	r.releaseEndAnswers(t)
 	if len(t.waiting) > 0 && r.complete(t) {
 		waiting := t.waiting
@@ -481,7 +488,8 @@ func (r *Relay) resetPeer(t *topic, name string) {
 		r.inquire(t, name)
 	}
 	if o := t.own; o != nil && o.standby == name {
-		if o.backed = false; r.reachable(name) {
+		o.backed, o.synced, o.flight, o.mustEnlist = false, false, nil, true
+		if r.reachable(name) && (t.role == sealed || r.isInUse(t)) {
 			r.sendEnlist(t) // the answer also tells an owner that was paused whether it still is one
 		}
 	}

@@ -10,6 +10,7 @@ func (r *Relay) Underway(now time.Time, peer, name string) {
 	if t == nil {
 		return
 	}
+	r.renewTurn(t)
 	if o := t.own; o != nil && o.standby == peer && len(o.flight) > 0 {
 		o.flight[0].at = r.now
 	}

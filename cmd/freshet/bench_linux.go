@@ -42,7 +42,9 @@ missed without a gap or doubled, or if no new event came.
 
 -suite starts relays of its own, and prints each result beside its target. -cluster starts a
 cluster of three relays. It prints how long a subscriber waits for the next event when a relay is killed or
-paused, and how long publishers wait for an acknowledgement.`,
+paused, and how long publishers wait for an acknowledgement. Then it adds 1,000, 10,000 and 100,000 idle
+topics, and kills, stalls and restarts a relay once for each. It prints the longest pause of a live topic, and
+the time until all topics have two copies again. That takes about 2 GiB of memory.`,
 		Define: defineBench,
 	})
 }
@@ -78,8 +80,8 @@ func defineBench(flags *flag.FlagSet) cli.Action {
 	asJSON := flags.Bool("json", false, "print the result as JSON")
 	suite := flags.Bool("suite", false, "start relays, and print each result beside its target")
 	cluster := flags.Bool("cluster", false, "start a cluster, inject faults, and print failover times")
-	rounds := flags.Int("rounds", 20, "with -cluster: inject each fault `N` times")
-	filter := flags.String("case", "", "with -suite: measure only the cases whose name contains `TEXT`")
+	rounds := flags.Int("rounds", 20, "with -cluster: inject each fault without idle topics `N` times")
+	filter := flags.String("case", "", "with -suite or -cluster: measure only the cases whose name contains `TEXT`")
 	plainHTTP3 := flags.Bool("plain-http3", false, "used by -suite: run the server that HTTP/3 is compared with")
 	return cli.WithoutArguments(func(ctx context.Context, t *cli.Terminal) error {
 		if len(urls) == 0 {
@@ -101,7 +103,7 @@ func defineBench(flags *flag.FlagSet) cli.Action {
 		case *suite:
 			return bench.Suite{Each: load.Duration, Filter: *filter, Out: t.Stdout, Log: t.Stderr}.Run(ctx)
 		case *cluster:
-			return bench.Cluster{Rounds: *rounds, Out: t.Stdout, Log: t.Stderr}.Run(ctx)
+			return bench.Cluster{Rounds: *rounds, Filter: *filter, Out: t.Stdout, Log: t.Stderr}.Run(ctx)
 		}
 		if _, err := segmentLength(load.Segment); err != nil {
 			return err

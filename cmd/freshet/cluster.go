@@ -114,6 +114,12 @@ func writeCluster(w io.Writer, s clusterStatus, now time.Time) error {
 	if c.Lost > 0 {
 		fmt.Fprintf(&text, "without an owner: %d\n", c.Lost)
 	}
+	if c.Backlog > 0 {
+		fmt.Fprintf(&text, "backlog, waiting for their turn to be repaired or moved: %d\n", c.Backlog)
+	}
+	if s.FewHubs != "" {
+		fmt.Fprintf(&text, "warning: %s\n", printable(s.FewHubs))
+	}
 	if len(s.Differ) > 0 {
 		fmt.Fprintf(&text, "settings differ from those of %s\n", strings.Join(s.Differ, ", "))
 	}

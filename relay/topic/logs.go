@@ -181,6 +181,7 @@ func (s *Set) LogForgotten(name string) {
 	t.weigh()
 	t.visible.Store(0)
 	t.lacksOlder.Store(false)
+	t.isDeferred.Store(false)
 	t.catchups.mergedUpTo.Store(0)
 	t.ended.Store(false) // if it has ended, LogEnded is called again for the next log
 	t.erased.Store(false)

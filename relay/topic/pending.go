@@ -61,6 +61,7 @@ type need uint8
 
 const (
 	needsUpstream need = iota
+	needsRepair
 	needsLog
 	needsOlder
 	needsLogCheck
@@ -73,6 +74,7 @@ const (
 // timeouts are how long a Pending waits before it continues without the need; 0 = for ever.
 var timeouts = [...]time.Duration{
 	needsUpstream:  5 * time.Second,
+	needsRepair:    3 * time.Second,
 	needsLog:       5 * time.Second,
 	needsOlder:     5 * time.Second,
 	needsLogCheck:  0, // as for needsBeginning
@@ -146,6 +148,8 @@ func (p *Pending) lacks(n need) bool {
 	switch n {
 	case needsUpstream:
 		return !p.following.hasAnswered() && !t.set.isOwnerless()
+	case needsRepair:
+		return t.isDeferred.Load() && !t.set.isOwnerless()
 	case needsLog:
 		ended, complete := t.ended.Load(), t.complete.Load()
 		p.wasOpen = complete && !ended

@@ -33,6 +33,7 @@ type topic struct {
 	erased   atomic.Bool // the topic has ended, and its events were deleted
 
 	lacksOlder      atomic.Bool  // see Set.LogLacksOlder
+	isDeferred      atomic.Bool  // see Set.LogDeferred
 	uncompressed    atomic.Bool  // see Set.LogUncompressed
 	upstreamTimeout atomic.Int64 // see Set.LogEventTimeout
 

@@ -15,6 +15,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"freshet/cluster"
 	"freshet/cmd/freshet/admin"
 	"freshet/cmd/freshet/child"
 	"freshet/cmd/freshet/config"
@@ -23,10 +24,11 @@ import (
 )
 
 // A Cluster runs three relays that are a cluster. It measures how long a subscriber of one relay waits for the next event
-// after another relay was killed or paused, and how long publishers wait for an acknowledgement.
+// after another relay was killed or paused, also among many idle topics, and how long publishers wait for an acknowledgement.
 type Cluster struct {
 	Rounds int       // how often to cause each kind of failure; 0 = 20
 	Posts  int       // how many publish requests to time at each relay; 0 = 3,000
+	Filter string    // only rows whose name contains it
 	Out    io.Writer // the table
 	Log    io.Writer // progress, and the logs of the relays
 }
@@ -38,17 +40,23 @@ type clusterRelay struct {
 	*child.Process
 }
 
-func (r *clusterRelay) start(ctx context.Context) (err error) {
+func (r *clusterRelay) start(ctx context.Context) error {
 	cmd := child.Relay(ctx, r.flags...)
 	cmd.Stderr = r.log
-	r.Process, err = child.Start(cmd)
+	process, err := child.Start(cmd)
+	if err == nil {
+		r.Process = process
+	}
 	return err
 }
 
 // roles says which relay is the topic's owner, which its standby, and which neither.
 type roles struct{ owner, standby, third *clusterRelay }
 
-const clusterTopic = "bench"
+const (
+	clusterTopic = "bench"
+	pauseLimit   = 3 * time.Second
+)
 
 // Run prints the table. It returns an error if a measurement has failed, but not if freshet has missed an aim.
 func (c Cluster) Run(ctx context.Context) error {
@@ -56,21 +64,50 @@ func (c Cluster) Run(ctx context.Context) error {
 	table := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	defer table.Flush()
 	fmt.Fprintln(table, "cluster of three relays on loopback\tmeasured\ttarget\t")
+	if err := c.withOneTopic(ctx, table); err != nil {
+		return err
+	}
+	for _, idle := range []int{1000, 10_000, 100_000} {
+		if err := c.amongIdle(ctx, idle, table); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// startRelays starts a cluster with these settings. It returns the relays that it has started, also with an error.
+func (c Cluster) startRelays(ctx context.Context, settings ...string) (relays []*clusterRelay, err error) {
 	gossip, err := child.FreeAddresses(3)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var key [32]byte
 	rand.Read(key[:])
-	var relays []*clusterRelay
 	for i, address := range gossip {
-		r := c.newRelay("cluster.name="+fmt.Sprint("r", i+1), "cluster.gossip="+address, "cluster.links=127.0.0.1:0",
-			"cluster.join="+strings.Join(gossip, ","), "cluster.key="+config.FormatKey(key))
+		r := c.newRelay(append([]string{
+			"cluster.name=" + fmt.Sprint("r", i+1), "cluster.gossip=" + address, "cluster.links=127.0.0.1:0",
+			"cluster.join=" + strings.Join(gossip, ","), "cluster.key=" + config.FormatKey(key),
+		}, settings...)...)
 		if err := r.start(ctx); err != nil {
-			return err
+			return relays, err
 		}
-		defer func() { _ = r.Kill() }() // the latest process; it may have ended
 		relays = append(relays, r)
+	}
+	return relays, nil
+}
+
+func killAll(relays []*clusterRelay) {
+	for _, r := range relays {
+		_ = r.Kill() // it may have ended
+	}
+}
+
+// withOneTopic prints the rows of a cluster that holds a single topic.
+func (c Cluster) withOneTopic(ctx context.Context, table io.Writer) error {
+	relays, err := c.startRelays(ctx)
+	defer killAll(relays)
+	if err != nil {
+		return err
 	}
 	if err := post(relays[0]); err != nil { // so that the topic has an owner
 		return err
@@ -79,6 +116,9 @@ func (c Cluster) Run(ctx context.Context) error {
 		name          string
 		kill, standby bool // kill the relay or pause it; the standby or the owner
 	}{{name: "kill -9 of the owner", kill: true}, {name: "pause of the owner"}, {name: "pause of the standby", standby: true}} {
+		if !strings.Contains("next event after a "+f.name, c.Filter) {
+			continue
+		}
 		var silences []time.Duration
 		for i := range c.Rounds {
 			fmt.Fprintf(c.Log, "%s, %d of %d\n", f.name, i+1, c.Rounds)
@@ -100,11 +140,13 @@ func (c Cluster) Run(ctx context.Context) error {
 			}
 			silences = append(silences, silence)
 		}
-		const limit = 3 * time.Second
 		slices.Sort(silences)
 		median, worst := silences[len(silences)/2], silences[len(silences)-1]
 		fmt.Fprintf(table, "next event after a %s\tmedian %v, worst %v of %d\t<= %v\t%s\n", f.name,
-			median.Round(100*time.Microsecond), worst.Round(100*time.Microsecond), len(silences), limit, mark(worst <= limit))
+			median.Round(100*time.Microsecond), worst.Round(100*time.Microsecond), len(silences), pauseLimit, mark(worst <= pauseLimit))
+	}
+	if !strings.Contains("publish acknowledged", c.Filter) {
+		return nil
 	}
 	return c.acknowledgements(ctx, relays, table)
 }
@@ -123,18 +165,11 @@ func (c Cluster) newRelay(settings ...string) *clusterRelay {
 func silence(ctx context.Context, at *clusterRelay, fail func() error) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at.URL("plain")+"/events/"+clusterTopic, nil)
+	loop, err := openLoopback(ctx, at, clusterTopic)
 	if err != nil {
 		return 0, err
 	}
-	request.Header.Set("Accept", "text/event-stream")
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return 0, err
-	}
-	defer response.Body.Close()
-	events := sse.NewReader(response.Body)
-	publisher := &origin.Publisher{Relays: []string{at.URL("plain")}, Retry: 5 * time.Millisecond, MaxRetry: 10 * time.Millisecond}
+	defer loop.close()
 	var began time.Time
 	for i := range 50 { // the last one after the failure
 		if i == 49 {
@@ -143,17 +178,54 @@ func silence(ctx context.Context, at *clusterRelay, fail func() error) (time.Dur
 			}
 			began = time.Now()
 		}
-		id, err := publisher.Publish(ctx, clusterTopic, origin.Event{Data: []byte("x")})
-		if err != nil {
+		if err := loop.deliver(ctx); err != nil {
 			return 0, err
-		}
-		for e := (sse.Event{}); e.ID != id; {
-			if err := events.Read(&e); err != nil {
-				return 0, err
-			}
 		}
 	}
 	return time.Since(began), nil
+}
+
+// A loopback is a publisher and a subscriber of one topic, at one relay.
+type loopback struct {
+	topic     string
+	publisher *origin.Publisher
+	body      io.Closer
+	events    *sse.Reader
+}
+
+func openLoopback(ctx context.Context, at *clusterRelay, topic string) (*loopback, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at.URL("plain")+"/events/"+topic, nil)
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Accept", "text/event-stream")
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	publisher := &origin.Publisher{Relays: []string{at.URL("plain")}, Retry: 5 * time.Millisecond, MaxRetry: 10 * time.Millisecond}
+	return &loopback{topic, publisher, response.Body, sse.NewReader(response.Body)}, nil
+}
+
+// deliver publishes an event, and waits until the subscriber has it.
+func (l *loopback) deliver(ctx context.Context) error {
+	id, err := l.publisher.Publish(ctx, l.topic, origin.Event{Data: []byte("x")})
+	for e := (sse.Event{}); err == nil && e.ID != id; {
+		err = l.events.Read(&e)
+	}
+	return err
+}
+
+func (l *loopback) close() { _ = l.body.Close() }
+
+// countLinked returns to how many ready relays a relay has a link.
+func countLinked(s cluster.Status) (linked int) {
+	for _, m := range s.Members {
+		if m.State == "ready" && m.Link != nil {
+			linked++
+		}
+	}
+	return linked
 }
 
 // settle waits until all relays are linked, and have had the same roles for some time. In that time, a relay that came
@@ -184,22 +256,11 @@ func settle(ctx context.Context, relays []*clusterRelay) (roles, error) {
 // rolesOf asks the relays for their roles. It returns an error if these are not clear.
 func rolesOf(ctx context.Context, relays []*clusterRelay) (now roles, err error) {
 	for _, r := range relays {
-		var view struct {
-			Members []struct {
-				State string
-				Link  *struct{}
-			}
-		}
+		var view cluster.Status
 		if err := admin.Get(ctx, r.URL("admin"), "/cluster", &view); err != nil {
 			return now, err
 		}
-		linked := 0
-		for _, m := range view.Members {
-			if m.State == "ready" && m.Link != nil {
-				linked++
-			}
-		}
-		if linked != len(relays)-1 {
+		if linked := countLinked(view); linked != len(relays)-1 {
 			return now, fmt.Errorf("a relay is linked to %d others", linked)
 		}
 		var topic struct{ Role string }

@@ -1,0 +1,281 @@
+package agree
+
+import (
+	linked "container/list"
+	"time"
+)
+
+// When a relay comes or goes, most topics need a new owner or standby. If all began at once, their
+// messages and copies would hold up the few that somebody is using. So only a topic in use begins at
+// once. The others take turns, and so do all moves that nothing forces. A turn lasts until the topic has
+// two copies again. What another relay asks is always answered at once: that relay has taken the turn.
+//
+// The turns share a window, which works like TCP's. It grows while they end in time and shrinks when
+// they do not, whether a link or a processor is the limit. So the queues stay short, and a long round
+// trip does not slow the repair down.
+
+const (
+	minWindow = 64 << 10 // bytes of logs; one topic may exceed it
+	maxWindow = 32 << 20
+	turnCost  = 512 // bytes that count for a turn's messages
+
+	allowedQueue = 100 * time.Millisecond // by which a copy may take longer than the distance explains
+	turnPatience = 5 * time.Second        // then a turn without progress is given to the next topic
+	turnsPerCall = 256
+)
+
+// turns has the topics whose turn it is, and those that wait.
+type turns struct {
+	active map[*topic]*turn
+	byAge  linked.List // of *turn, by renewed
+	bytes  int         // of those active
+	window int
+
+	// queues has the topics that somebody may be watching, and then the others. An entry is outdated
+	// unless its topic's waitsIn names that queue.
+	queues  [2][]*topic
+	waiting int
+}
+
+// queueName says in which of the queues a topic waits.
+type queueName uint8
+
+const (
+	noQueue queueName = iota
+	watchedQueue
+	idleQueue
+)
+
+type turn struct {
+	topic   *topic
+	bytes   int
+	began   instant
+	renewed instant // when it began, or when a long message last got on
+	place   *linked.Element
+}
+
+// Deferred says whether an opened log may be outdated because it has had to wait for its turn. Another
+// relay may be committing events meanwhile, so new subscribers should wait.
+type Deferred struct {
+	Topic     string
+	IsWaiting bool
+}
+
+func (Deferred) decision() {}
+
+func (r *Relay) announceDeferral(t *topic) {
+	if !t.isDeferred && (t.waitsIn == noQueue || !t.opened) {
+		return
+	}
+	isCurrent := r.complete(t) && (t.own == nil || t.own.backed || t.own.alone)
+	if t.isDeferred == isCurrent {
+		t.isDeferred = !isCurrent
+		r.decide(Deferred{t.name, t.isDeferred})
+	}
+}
+
+// SetDistance sets a function that returns the shortest round-trip time to a relay that was measured; zero: none was.
+func (r *Relay) SetDistance(f func(peer string) time.Duration) { r.shortestTrip = f }
+
+// isInUse reports whether a subscriber, a feed, a publisher or another relay is waiting for the topic here.
+// Followers do not count, since a relay goes on following for a while after it has stood by.
+func (r *Relay) isInUse(t *topic) bool {
+	if o := t.own; o != nil && (o.forceAppend || len(o.pending) > 0 || !t.atRest()) {
+		return true
+	}
+	isHeld := t.open || t.pinned || t.want != nil
+	requests := len(t.waiting) + len(t.resumes) + len(t.awaitOwner) + len(t.wants) + len(t.unmerged)
+	return isHeld || requests > 0 || r.owesAnswers(t)
+}
+
+// lacksCopy reports whether this relay is yet to see that the topic has an owner and a second copy.
+func (r *Relay) lacksCopy(t *topic) bool {
+	switch t.role {
+	case owner:
+		return !t.safe()
+	case follower:
+		return !t.empty() && !t.up.live
+	case standby:
+		return !t.standby.synced
+	}
+	return true
+}
+
+// mayRepair reports whether the topic may look for an owner or a standby now. If not, it is reconciled
+// when its turn has come.
+func (r *Relay) mayRepair(t *topic) bool {
+	if len(r.peers) == 1 { // that takes no message
+		return true
+	}
+	if !r.isInUse(t) {
+		return r.takeTurn(t)
+	}
+	if r.list.unreviewed+r.turns.waiting > 0 && !t.hasTurn { // the others leave room for it
+		r.beginTurn(t)
+	}
+	return true
+}
+
+// takeTurn reports whether it is the topic's turn. If not, it is reconciled when that has come.
+func (r *Relay) takeTurn(t *topic) bool {
+	switch {
+	case t.hasTurn:
+	case r.hasRoomForTurn():
+		r.beginTurn(t)
+	case len(t.children) > 0 || t.watched() || r.isInUse(t):
+		r.turns.enqueue(t, watchedQueue)
+	default:
+		r.turns.enqueue(t, idleQueue)
+	}
+	return t.hasTurn
+}
+
+func (r *Relay) hasRoomForTurn() bool {
+	return r.turns.bytes < r.turns.window && len(r.turns.active) < r.cfg.Moves
+}
+
+func (r *Relay) beginTurn(t *topic) {
+	ts := &r.turns
+	ts.leaveQueue(t)
+	x := &turn{topic: t, bytes: turnCost + t.target().weight(), began: r.now, renewed: r.now}
+	x.place = ts.byAge.PushBack(x)
+	put(&ts.active, t, x)
+	ts.bytes += x.bytes
+	t.hasTurn = true
+}
+
+// renewTurn notes that the topic's turn, if it has one, is making progress.
+func (r *Relay) renewTurn(t *topic) {
+	if t.hasTurn {
+		x := r.turns.active[t]
+		x.renewed = r.now
+		r.turns.byAge.MoveToBack(x.place)
+	}
+}
+
+// finishTurn ends the turn of a topic that needs nothing more, and adjusts the window.
+func (r *Relay) finishTurn(t *topic) {
+	if !t.hasTurn || r.lacksCopy(t) {
+		return
+	}
+	ts := &r.turns
+	x := ts.active[t]
+	switch {
+	case r.wasLate(x):
+		ts.shrink(x)
+	case ts.waiting > 0 && r.now.After(x.began):
+		ts.window = min(ts.window+x.bytes/2, maxWindow)
+	}
+	ts.end(t)
+}
+
+// wasLate reports whether a turn that ends now has waited in queues. A copy to the standby tells best,
+// since it takes two round trips to one relay. A takeover waits for all relays.
+func (r *Relay) wasLate(x *turn) bool {
+	if o := x.topic.own; o != nil && o.standby != "" && !o.enlistedAt.Before(x.began) {
+		return r.now.Sub(o.enlistedAt) > allowedQueue+answerTrips*r.shortestTripTo(o.standby)
+	}
+	took := r.now.Sub(x.began)
+	if took <= r.cfg.Silence {
+		return false
+	}
+	var farthest time.Duration
+	for _, m := range r.members(false) {
+		farthest = max(farthest, r.shortestTripTo(m.Name))
+	}
+	return took > r.cfg.Silence+answerTrips*farthest
+}
+
+func (r *Relay) shortestTripTo(name string) time.Duration {
+	if r.shortestTrip == nil || name == r.cfg.Name {
+		return 0
+	}
+	if p := r.peers[name]; p != nil && p.via != "" {
+		return r.distance(name)
+	}
+	return min(r.shortestTrip(name), maxDistance)
+}
+
+// turnsDue returns when giveTurns has something to do; zero: never.
+func (r *Relay) turnsDue() instant {
+	switch {
+	case r.turns.waiting == 0:
+		return 0
+	case r.hasRoomForTurn():
+		return r.now
+	}
+	return r.turns.oldest().renewed.Add(turnPatience)
+}
+
+// giveTurns lets waiting topics begin, as far as the window allows.
+func (r *Relay) giveTurns() {
+	ts := &r.turns
+	for n := 0; ts.waiting > 0 && n < turnsPerCall; n++ {
+		if r.hasRoomForTurn() {
+			r.reconcile(ts.next())
+			continue
+		}
+		x := ts.oldest()
+		if r.now.Sub(x.renewed) < turnPatience {
+			return
+		}
+		ts.shrink(x)
+		ts.end(x.topic)
+	}
+}
+
+func (ts *turns) oldest() *turn { return ts.byAge.Front().Value.(*turn) }
+
+func (ts *turns) shrink(x *turn) { ts.window = max(ts.window-x.bytes, minWindow) }
+
+// end ends the topic's turn, if it has one.
+func (ts *turns) end(t *topic) {
+	if !t.hasTurn {
+		return
+	}
+	x := ts.active[t]
+	ts.byAge.Remove(x.place)
+	ts.bytes -= x.bytes
+	delete(ts.active, t)
+	t.hasTurn = false
+}
+
+// enqueue lets a topic wait in a queue, unless it does in that or in a better one.
+func (ts *turns) enqueue(t *topic, name queueName) {
+	if t.waitsIn != noQueue && t.waitsIn <= name {
+		return
+	}
+	if t.waitsIn == noQueue {
+		ts.waiting++
+	}
+	t.waitsIn = name
+	ts.queues[name-1] = append(ts.queues[name-1], t)
+}
+
+func (ts *turns) leaveQueue(t *topic) {
+	if t.waitsIn == noQueue {
+		return
+	}
+	t.waitsIn = noQueue
+	ts.waiting--
+	if ts.waiting == 0 {
+		clear(ts.queues[:])
+	}
+}
+
+// next takes the first topic that waits out of its queue. There must be one.
+func (ts *turns) next() *topic {
+	for {
+		name := watchedQueue
+		if len(ts.queues[name-1]) == 0 {
+			name = idleQueue
+		}
+		q := ts.queues[name-1]
+		t := q[0]
+		q[0], ts.queues[name-1] = nil, q[1:]
+		if t.waitsIn == name {
+			ts.leaveQueue(t)
+			return t
+		}
+	}
+}
