@@ -83,7 +83,7 @@ func (r *Relay) regionalParent(t *topic) string {
 		if len(list) == 0 {
 			return ""
 		}
-		k.regional = 1 + slices.Index(members, list[0])
+		k.regional = 1 + int32(slices.Index(members, list[0]))
 	}
 	return members[k.regional-1].Name
 }

@@ -191,11 +191,10 @@ type memberList struct {
 
 // ranking is what the order of relays says about one topic, kept until the view changes.
 type ranking struct {
-	at     uint64 // r.views when it was made
-	first  string // should own the topic, of those that can be reached; empty: none may
-	*heirs        // nil: not computed yet
-
-	regional int // 1 + the index of the region's parent in members(false); 0: not computed yet
+	at       uint32 // r.views when it was made
+	regional int32  // 1 + the index of the region's parent in members(false); 0: not computed yet
+	first    string // should own the topic, of those that can be reached; empty: none may
+	*heirs          // nil: not computed yet
 }
 
 // heirs are the relays that may take a topic over.
@@ -206,8 +205,8 @@ type heirs struct {
 
 func (r *Relay) rank(t *topic) *ranking {
 	k := &t.ranking
-	if k.at != r.views || r.views == 0 {
-		*k = ranking{at: r.views, first: First(t.name, r.members(false))}
+	if views := uint32(r.views); k.at != views || views == 0 {
+		*k = ranking{at: views, first: First(t.name, r.members(false))}
 	}
 	return k
 }

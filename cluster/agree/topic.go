@@ -35,6 +35,7 @@ type topic struct {
 	awaitsMerge     bool      // subscribers here may have read an unmerged branch; see merge_abandoned.go
 	opened          bool      // this process was told Opened
 	isDeferred      bool      // this process was told Deferred
+	index           int32     // in Relay.list
 	over            Ending    // this process was told Over
 
 	rule     *ringbuf.Rule // never nil
@@ -45,7 +46,6 @@ type topic struct {
 	due     instant // when reconcile must look at it next
 	keys    int32   // publishers' keys, as counted in Relay.keys
 	victim  int32   // 1 + its index in Relay.victims; 0: it is not there
-	index   int32   // in Relay.list
 	ranking ranking
 
 	log      *Log                  // what subscribers here read
