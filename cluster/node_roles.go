@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"log/slog"
 	"time"
 
 	"freshet/cluster/agree"
@@ -73,14 +74,17 @@ func (w *roleWarnings) check(n *Node) {
 	if !w.isDistanceLogged {
 		w.isDistanceLogged = n.warnOfMissingRoles()
 	}
+	w.checkHubs(n.Log, n.members.Alive())
+}
+
+func (w *roleWarnings) checkHubs(log *slog.Logger, members []Member) {
 	if w.areHubsSettled {
 		return
 	}
-	members := n.members.Alive()
 	hubs, _ := countHubs(members)
 	cost := costOfFewHubs(members)
 	if cost != "" {
-		n.Log.Warn(cost)
+		log.Warn(cost)
 	}
 	w.areHubsSettled = cost != "" || hubs >= enoughHubs
 }

@@ -14,7 +14,8 @@ func TestWriteCluster(t *testing.T) {
 	lost := now.Add(-9 * time.Second)
 	var out strings.Builder
 	status := cluster.Status{
-		Name: "a", Cluster: "test", Topics: agree.Counts{Topics: 7, Owned: 3, Standby: 2, Alone: 1, Lost: 2},
+		Name: "a", Cluster: "test", Topics: agree.Counts{Topics: 7, Owned: 3, Standby: 2, Alone: 1, Lost: 2, Backlog: 1},
+		FewHubs: "with one hub",
 		Members: []cluster.MemberStatus{
 			{Name: "a", Region: "north", Role: "any", State: "ready", Gossip: "127.0.0.1:7946", Links: "127.0.0.1:7947"},
 			{Name: "beta", Role: "hub", State: "draining", Gossip: "127.0.0.1:7948", Links: "127.0.0.1:7949", Link: &cluster.LinkStatus{
@@ -36,6 +37,8 @@ d     -       any   lost      127.0.0.1:7952  none, lost 9s ago
 a of test has 7 topics: owns 3, stands by for 2
 owned without a standby, since no other relay may own topics: 1
 without an owner: 2
+backlog, waiting for their turn to be repaired or moved: 1
+warning: with one hub
 settings differ from those of beta, c
   c: cors.origins, topics.keys
 6s ago it took over 2 topics from d, which was lost

@@ -176,7 +176,7 @@ func awaitCopies(ctx context.Context, relays []*clusterRelay, topics int, isWhol
 		select {
 		case <-ctx.Done():
 			return since, ctx.Err()
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(250 * time.Millisecond):
 		}
 	}
 	return since, nil
