@@ -361,7 +361,7 @@ func TestWarningOfDistantOwners(t *testing.T) {
 				a := c.addFar("a", "", x.roles[0])
 				c.addFar("b", "", x.roles[1])
 				time.Sleep(2 * time.Minute)
-				if got := a.output.count("docs/operations/regions.md"); got != x.warnings {
+				if got := a.output.count("set cluster.role, see docs/operations/regions.md"); got != x.warnings {
 					t.Errorf("%d warnings, want %d", got, x.warnings)
 				}
 			})

@@ -62,7 +62,7 @@ func TestStatus(t *testing.T) {
 		if d := cmp.Diff([]string{"cluster", "members", "name", "topics"}, keys(s)); d != "" {
 			t.Error(d)
 		}
-		if d := cmp.Diff([]string{"alone", "held", "owned", "standby", "without_owner", "without_standby"}, keys(s["topics"])); d != "" {
+		if d := cmp.Diff([]string{"alone", "backlog", "held", "owned", "standby", "without_owner", "without_standby"}, keys(s["topics"])); d != "" {
 			t.Error(d)
 		}
 		members := s["members"].([]any)
