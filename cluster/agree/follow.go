@@ -21,6 +21,12 @@ type upstream struct {
 // fed says that the parent sends what it shows. That ends when this relay asks whether it may drop the log.
 func (t *topic) fed() bool { return t.up.live && t.up.leaving.IsZero() }
 
+// isLeftover reports whether a follower only lingers, and gets no events. It follows the owner itself,
+// since the region's parent would copy the log for nobody.
+func (t *topic) isLeftover() bool {
+	return !t.wanted() && (t.settled.IsZero() || !t.quiet.After(t.settled))
+}
+
 // follow asks a parent for the topic if it is wanted here, or if this log may have what others lack.
 func (r *Relay) follow(t *topic) {
 	u := &t.up
@@ -92,7 +98,7 @@ func (r *Relay) rejoin(t *topic) bool {
 	if t.empty() || r.hasExpired(t) { // no event crosses, and the owner would drop the topic during the change
 		return false
 	}
-	if !t.wanted() && !t.quiet.After(t.settled) { // nor does one cross here, and the new parent might have to copy the log
+	if t.isLeftover() {
 		return false
 	}
 	u := &t.up
@@ -141,7 +147,7 @@ func (r *Relay) parent(t *topic) (to string, direct bool) {
 			return to, true
 		}
 	}
-	if t.up.skipRegional || len(t.awaitOwner) > 0 || !t.wanted() { // the region's parent would copy the log for nobody
+	if t.up.skipRegional || len(t.awaitOwner) > 0 || t.isLeftover() {
 		return to, true
 	}
 	if p := r.regionalParent(t); p != "" && p != self && p != to {
