@@ -488,8 +488,11 @@ func (r *Relay) resetPeer(t *topic, name string) {
 		r.inquire(t, name)
 	}
 	if o := t.own; o != nil && o.standby == name {
-		o.backed, o.synced, o.flight, o.mustEnlist = false, false, nil, true
-		if r.reachable(name) && (t.role == sealed || r.isInUse(t)) {
+		o.backed = false
+		switch {
+		case t.role == owner && !r.isInUse(t):
+			o.synced, o.flight, o.mustEnlist = false, nil, true
+		case r.reachable(name):
 			r.sendEnlist(t) // the answer also tells an owner that was paused whether it still is one
 		}
 	}
