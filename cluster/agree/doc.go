@@ -126,7 +126,7 @@
 //  5. Every subscriber ends on each key's latest value, or is told of a gap or a partial state.
 //
 // After a partition, some clients may get some of its events twice. Most of them came with an id that an origin or a publisher chose: such an
-// id does not say on which side the client was (ids.go). docs/reference/guarantees.md lists all cases.
+// id does not say on which side the client was (ids.go). docs/reference/edge-cases.md lists all cases.
 //
 // # How to read the code
 //

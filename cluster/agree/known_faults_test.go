@@ -9,12 +9,12 @@ import (
 )
 
 // Each test here scripts a remote fault that releases have, and asserts today's wrong outcome. Its comment
-// names the line in docs/reference/guarantees.md. Whoever mends the fault removes that line, and turns the
+// names the line in docs/reference/edge-cases.md. Whoever mends the fault removes that line, and turns the
 // test into one of the right outcome.
 
 var roomyRing = ringbuf.Rule{Limits: Limits{Events: 100, Keys: 100}}
 
-// Guarantees, "Exceptions": "Ambiguous id", for a viewer from a third side.
+// "Events that come twice, or not at all": "Ambiguous id", for a viewer from a third side.
 func TestKnownFaultViewerFromAThirdSideMissesAnEventBehindItsGap(t *testing.T) {
 	s := newScenario(t, "abc", roomyRing)
 	pull := func(at, text string) {
@@ -43,7 +43,7 @@ func TestKnownFaultViewerFromAThirdSideMissesAnEventBehindItsGap(t *testing.T) {
 	}
 }
 
-// Guarantees, "During and after a partition": "A key expired during overlapping partitions".
+// "During and after a partition": "A key expired during overlapping partitions".
 func TestKnownFaultMergeRestatesAnExpiredValue(t *testing.T) {
 	rule := roomyRing
 	rule.KeyTTL = time.Minute
@@ -66,7 +66,7 @@ func TestKnownFaultMergeRestatesAnExpiredValue(t *testing.T) {
 	s.wantState("")
 }
 
-// Guarantees, "Crashes and limits": "A relay that was alone dies, and the topic ends".
+// "Crashes and limits": "A relay that was alone dies, and the topic ends".
 func TestKnownFaultEndedTopicLosesALoneRelaysEventWithoutAGap(t *testing.T) {
 	for _, c := range []struct {
 		ends bool
@@ -100,7 +100,7 @@ func TestKnownFaultEndedTopicLosesALoneRelaysEventWithoutAGap(t *testing.T) {
 	}
 }
 
-// Guarantees, "During and after a partition": "A viewer read on a side whose relays then died".
+// "During and after a partition": "A viewer read on a side whose relays then died".
 func TestKnownFaultViewerFromADeadSideMissesAnExpiry(t *testing.T) {
 	rule := roomyRing
 	rule.KeyTTL = time.Minute
@@ -121,7 +121,7 @@ func TestKnownFaultViewerFromADeadSideMissesAnExpiry(t *testing.T) {
 	s.want("the viewer's events at b", s.resume("b", "1"), "")
 }
 
-// Guarantees, "Exceptions": "It stays away until its side of a partition has evicted its last event".
+// "Events that come twice, or not at all": "It stays away until its side of a partition has evicted its last event".
 func TestKnownFaultViewerWhoseLastEventWasEvictedMissesTheOtherSide(t *testing.T) {
 	s := newScenario(t, "abc", ringbuf.Rule{Limits: Limits{Events: 4, Keys: 100}})
 	pull := func(at, events string) {

@@ -18,7 +18,7 @@ type repeat struct {
 func (r repeat) name() string                   { return eventName(r.s.seen[r.again]) }
 func (r repeat) after(kind transitionKind) bool { return r.s.between(r.first, r.again, kind) }
 
-// An excuse is a row of the table of exceptions in docs/reference/guarantees.md.
+// An excuse is a row of the table of exceptions in docs/reference/edge-cases.md.
 type excuse struct {
 	name     string
 	originID bool    // it rests on an origin's id, so it never applies with "ids: relay"
@@ -151,11 +151,11 @@ func reportExcuses(t *testing.T, schedules int, total map[string]int) {
 }
 
 func TestExcusesMatchTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/guarantees.md")
+	page, err := os.ReadFile("../../docs/reference/edge-cases.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## Exceptions")
+	_, section, _ := strings.Cut(string(page), "\n## Events that come twice, or not at all")
 	section, _, _ = strings.Cut(section, "\n## ")
 	var got, want []string
 	for _, row := range regexp.MustCompile(`(?m)^\| (.+?) \|.*\| (yes|no) \|$`).FindAllStringSubmatch(section, -1) {
