@@ -86,8 +86,8 @@ type link struct {
 	mu       sync.Mutex // guards what follows, up to closed
 	pending  []byte     // frames to write
 	queues   topicQueues
-	report   []byte          // the frame of the latest message with agree.PriorityReport; nil: it was written
-	skipping map[string]bool // topics whose events are dropped; see skip
+	report   []byte                   // the frame of the latest message with agree.PriorityReport; nil: it was written
+	skipping map[string]time.Duration // topics whose events are dropped, with the queue time of the oldest; see skip
 	closed   error
 	text     []byte        // buffer of the last message; owned by the caller of queue
 	wake     chan struct{} // capacity 1: there is something to write, or the link is closed

@@ -112,9 +112,9 @@ func (l *link) skip(q *topicQueue) bool {
 		return false
 	}
 	if l.skipping == nil {
-		l.skipping = map[string]bool{}
+		l.skipping = map[string]time.Duration{}
 	}
-	l.skipping[q.topic] = true
+	l.skipping[q.topic] = q.messages[0].queued
 	l.queues.drop(q.lane, agree.PriorityEvents)
 	return true
 }

@@ -83,9 +83,12 @@ func (l *link) queue(m agree.Message) (first bool) {
 func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 	priority := agree.PriorityOf(m)
 	own := lane{m.About(), priority == agree.PriorityBackfill}
+	queued := time.Duration(l.age())
+	droppedSince, isSkipping := l.skipping[own.topic]
 	switch m := m.(type) {
 	case agree.Reset:
-		if m.Skip {
+		if m.Skip && isSkipping {
+			queued = droppedSince // until it arrives, the topic is as late as the events for which it stands
 			delete(l.skipping, own.topic)
 		}
 		l.queues.drop(lane{own.topic, true}, agree.PriorityBackfill)
@@ -102,7 +105,7 @@ func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 	case agree.PriorityCopy:
 		takesTurns = len(text) > fairPart && l.isFair()
 	case agree.PriorityEvents:
-		if l.skipping[own.topic] {
+		if isSkipping {
 			return false, false
 		}
 		takesTurns = len(l.pending)+len(text) > fairPart && l.isFair()
@@ -115,7 +118,7 @@ func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 	if !isKept {
 		text = bytes.Clone(text) // the buffer may be much larger
 	}
-	q := l.queues.add(own, queuedMessage{text, priority, time.Duration(l.age())})
+	q := l.queues.add(own, queuedMessage{text, priority, queued})
 	return isKept, priority == agree.PriorityEvents && l.exceedsBound(q) && l.skip(q)
 }
 

@@ -95,9 +95,9 @@ type Node struct {
 	historyWriter historyWriter
 	retention     retention
 
-	// mu guards queued: calls of the protocol by callers that must not wait, in order.
-	mu     sync.Mutex
-	queued []func()
+	mu           sync.Mutex // guards what follows
+	queued       []func()   // calls of the protocol by callers that must not wait, in order
+	waitingFeeds logLimit
 
 	// relayMu is held while the protocol is called. It guards what follows.
 	relayMu   sync.Mutex

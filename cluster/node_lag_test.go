@@ -158,13 +158,17 @@ func (w *farWorld) commit(t *testing.T, topic string, entries []ringbuf.Entry) {
 	must(t, err)
 }
 
-// sibling returns a new topic with the same owner and the same parent among the edges.
-func sibling(topic string) string {
-	var members []agree.Member
+func farMembers() (members []agree.Member) {
 	for i := range hubNames {
 		members = append(members, agree.Member{Name: hubNames[i], Region: "near", Role: agree.Hub, State: agree.Ready},
 			agree.Member{Name: edgeNames[i], Region: "far", Role: agree.Edge, State: agree.Ready})
 	}
+	return members
+}
+
+// sibling returns a new topic with the same owner and the same parent among the edges.
+func sibling(topic string) string {
+	members := farMembers()
 	path := func(topic string) string {
 		return agree.First(topic, members) + agree.Regional(topic, "far", members)[0].Name
 	}
@@ -394,6 +398,53 @@ func TestAnEdgeSkipsNoInternalLog(t *testing.T) {
 		time.Sleep(time.Minute)
 		if got.Load() != count {
 			t.Errorf("the edge got %d entries, want %d", got.Load(), count)
+		}
+	})
+}
+
+// The path carries so little that each state is old when it arrives. The region's parent passes it on at once.
+func TestNoEdgeVouchesForAStateThatWasLongOnItsWay(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *farWorld) {
+		w.commit(t, "ticker", w.quotes(2000, 2000))
+		for _, edge := range w.edges {
+			edge.await(t, "ticker")
+		}
+		w.net.Throttle(hubNames, edgeNames, 20_000)
+		for step := range 1200 {
+			w.commit(t, "ticker", w.quotes(25, 25))
+			time.Sleep(50 * time.Millisecond)
+			for _, edge := range w.edges {
+				age := edge.age("ticker")
+				if edge.Vouches("ticker") && age > 3500*time.Millisecond {
+					t.Fatalf("step %d: %s vouches for a log that is %v old", step, edge.Name, age)
+				}
+				if age > 8*time.Second && testutil.ToFloat64(edge.lag.behind) == 0 {
+					t.Fatalf("step %d: %s counts no topic as behind, with a log that is %v old", step, edge.Name, age)
+				}
+			}
+		}
+		if skips := testutil.ToFloat64(w.edges[0].lag.skips); skips < 2 {
+			t.Errorf("%v skips", skips)
+		}
+	})
+}
+
+func TestFirstViewerAtASecondEdgeIsToldOfItsParentsLag(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *farWorld) {
+		parent, second := w.edges[0], w.edges[1]
+		if agree.Regional("ticker", "far", farMembers())[0].Name != parent.Name {
+			parent, second = second, parent
+		}
+		w.commit(t, "ticker", w.quotes(50, 50))
+		parent.await(t, "ticker")
+		w.net.Throttle(hubNames, edgeNames, 30_000)
+		for range 70 {
+			w.commit(t, "ticker", w.quotes(100, 50))
+			time.Sleep(100 * time.Millisecond)
+		}
+		second.await(t, "ticker")
+		if age := second.age("ticker"); age < 4*time.Second || second.Vouches("ticker") {
+			t.Errorf("the log is %v old, and the edge vouches: %v", age, second.Vouches("ticker"))
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"freshet/cluster/agree"
 	"freshet/origin/sse"
@@ -157,7 +158,17 @@ func (n *Node) Feed(ctx context.Context, topic string, mark agree.FeedMark, kind
 			return visibleID(res), refusal(topic, res.Outcome)
 		}
 		// Some may be committed already. The next try has the same keys, so none is committed twice.
-		n.Log.Warn("a feed's events wait for their topic's owner", "feed", mark.Name)
+		n.warnOfWaitingFeed(mark.Name)
+	}
+}
+
+// warnOfWaitingFeed logs once for all of a feed's topics.
+func (n *Node) warnOfWaitingFeed(feed string) {
+	n.mu.Lock()
+	isFirst := n.waitingFeeds.allow(time.Now(), feed)
+	n.mu.Unlock()
+	if isFirst {
+		n.Log.Warn("a feed's events wait for their topic's owner", "feed", feed)
 	}
 }
 

@@ -143,3 +143,14 @@ func TestKnownFaultViewerWhoseLastEventWasEvictedMissesTheOtherSide(t *testing.T
 	s.publish("a", "last")
 	s.want("the viewer's events at a", s.resume("a", "1"), "last")
 }
+
+// "Events that come twice, or not at all": "The source reuses its id after the topic's owner has evicted it".
+func TestKnownFaultViewerResumesAtAnIDThatWasReusedAfterItsEviction(t *testing.T) {
+	s := newScenario(t, "ab", ringbuf.Rule{Limits: Limits{Events: 4, Keys: 100}})
+	for text := range strings.FieldsSeq("seen#1 missed#2 missed#3 missed#4 missed#5 other#1 last#6") {
+		e := scripted(text)
+		e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
+		s.commit("a", e)
+	}
+	s.want("the events of a viewer who has seen only the first", s.resume("b", "1"), "last#6")
+}

@@ -87,16 +87,31 @@ func (r *Relay) lagOf(t *topic) time.Duration {
 }
 
 // Behind counts the topics that this relay follows and cannot vouch for, because they come too late.
-// It also returns the one with the highest lag.
+// It also returns the one with the highest lag. While a log waits for its parent's copy, its lag goes on
+// growing from what the last call found.
 func (r *Relay) Behind() (topics int, worst string, lag time.Duration) {
-	for _, t := range r.topics {
-		if l := r.lagOf(t); l > maxLag && t.wanted() && !isInternal(t.name) {
-			topics++
-			if l > lag || l == lag && t.name < worst {
-				worst, lag = t.name, l
-			}
+	var completeAt map[string]instant
+	for _, t := range r.list.all {
+		if !t.wanted() || isInternal(t.name) {
+			continue
+		}
+		l := r.lagOf(t)
+		awaitsCopy := t.opened && t.up.parent != "" && !t.up.live
+		if at, known := r.completeAt[t.name]; known && awaitsCopy {
+			l = max(l, r.now.Sub(at))
+		}
+		if awaitsCopy || l > maxLag {
+			put(&completeAt, t.name, r.now.Add(-l))
+		}
+		if l <= maxLag {
+			continue
+		}
+		topics++
+		if l > lag || l == lag && t.name < worst {
+			worst, lag = t.name, l
 		}
 	}
+	r.completeAt = completeAt
 	return topics, worst, lag
 }
 
@@ -138,10 +153,10 @@ func (r *Relay) inheritedLags() map[string]map[string]time.Duration {
 	for parent, p := range r.peers {
 		for name, lag := range p.lag.topics {
 			t := r.topics[name]
-			if t == nil || t.source() != parent {
+			if t == nil || cmp.Or(t.standby.owner, t.up.parent) != parent {
 				continue
 			}
-			for child := range t.children {
+			for _, child := range r.mayFollow(t) {
 				lags := byChild[child]
 				put(&lags, name, lag)
 				byChild[child] = lags
@@ -149,6 +164,21 @@ func (r *Relay) inheritedLags() map[string]map[string]time.Duration {
 		}
 	}
 	return byChild
+}
+
+// mayFollow lists the relays that follow a topic from here, or would ask here. One that begins to follow
+// must know the lag already, or it would vouch for its copy until the next report.
+func (r *Relay) mayFollow(t *topic) []string {
+	names := slices.Collect(maps.Keys(t.children))
+	if r.regionalParent(t) != r.cfg.Name {
+		return names
+	}
+	for _, m := range r.members(false) {
+		if m.Region == r.self().Region {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 func newLagReport(relays []namedLag, topics map[string]time.Duration) lagReport {

@@ -92,6 +92,8 @@ type Relay struct {
 	backfills  map[string]*backfill   // the same
 	skipping   map[string]bool        // the same: the next copy is to begin at the state
 
+	completeAt map[string]instant // by late topic, up to when it has all events; see Behind
+
 	fixedRule  ringbuf.Rule // of logs to which Config.Rules do not apply
 	memory     memory
 	displaced  displaced
