@@ -85,7 +85,9 @@ func (l *link) reviewQueues() (lags map[string]time.Duration) {
 		if lag := now - q.messages[0].queued; lag >= leastQueueLag && !q.isBackfill {
 			lags[q.topic] = lag
 		}
-		if since, ok := l.queues.oldestEvents(q); ok && now-since > skipAge && l.skip(q) {
+		since, bytes := l.queues.droppableEvents(q)
+		isWorthSkipping := now-since > skipAge && bytes > q.copied // else the next state would take longer than they do
+		if isWorthSkipping && l.skip(q) {
 			skipped = append(skipped, q.topic)
 		}
 	}
@@ -114,7 +116,7 @@ func (l *link) skip(q *topicQueue) bool {
 	if l.skipping == nil {
 		l.skipping = map[string]time.Duration{}
 	}
-	l.skipping[q.topic] = q.messages[0].queued
+	l.skipping[q.topic], q.copied = q.messages[0].queued, 0
 	l.queues.drop(q.lane, agree.PriorityEvents)
 	return true
 }

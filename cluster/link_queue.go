@@ -38,6 +38,7 @@ type topicQueue struct {
 	lane
 	messages []queuedMessage
 	bytes    int
+	copied   int   // bytes with PriorityCopy since the queue was last empty or skipped
 	finish   int64 // virtual time at which its next frame is complete
 	index    int   // in topicQueues.ready; -1: it is not there
 }
@@ -64,6 +65,9 @@ func (qs *topicQueues) add(l lane, m queuedMessage) *topicQueue {
 	q.messages = append(q.messages, m)
 	q.bytes += len(m.text)
 	qs.bytes += len(m.text)
+	if m.priority == agree.PriorityCopy {
+		q.copied += len(m.text)
+	}
 	if len(q.messages) == 1 {
 		qs.schedule(q)
 	}
@@ -165,14 +169,14 @@ func (qs *topicQueues) drop(l lane, priority agree.Priority) {
 	qs.unblock() // it may have been this queue's turn
 }
 
-// oldestEvents returns when the oldest events were queued that drop would remove.
-func (qs *topicQueues) oldestEvents(q *topicQueue) (queued time.Duration, ok bool) {
-	for i, m := range q.messages {
+// droppableEvents returns when the oldest events were queued that drop would remove, and the bytes of all.
+func (qs *topicQueues) droppableEvents(q *topicQueue) (queued time.Duration, bytes int) {
+	for i, m := range slices.Backward(q.messages) {
 		if m.priority == agree.PriorityEvents && (i > 0 || q != qs.parted) {
-			return m.queued, true
+			queued, bytes = m.queued, bytes+len(m.text)
 		}
 	}
-	return 0, false
+	return queued, bytes
 }
 
 // byFinish is a heap.

@@ -448,3 +448,24 @@ func TestFirstViewerAtASecondEdgeIsToldOfItsParentsLag(t *testing.T) {
 		}
 	})
 }
+
+// The state takes more than eight seconds, so the events behind it are always old enough for the next skip.
+func TestAnEdgeCatchesUpBehindALargeState(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *farWorld) {
+		w.commit(t, "ticker", w.quotes(1000, 1000))
+		edge := w.edges[0]
+		edge.await(t, "ticker")
+		w.net.Throttle(hubNames, edgeNames, 8000)
+		for range 50 {
+			w.commit(t, "ticker", w.quotes(100, 50))
+			time.Sleep(100 * time.Millisecond)
+		}
+		for range 60 {
+			w.commit(t, "ticker", w.quotes(1, 1))
+			time.Sleep(time.Second)
+		}
+		if skips := testutil.ToFloat64(edge.lag.skips); skips != 1 || !edge.Vouches("ticker") {
+			t.Errorf("after %v skips the ticker is %v old", skips, edge.age("ticker"))
+		}
+	})
+}
