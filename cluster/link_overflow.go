@@ -9,7 +9,8 @@ import "time"
 const (
 	overflowLoss  = 0.05                  // share of the segments between two pings that are retransmissions
 	overflowDelay = 20 * time.Millisecond // by which the round trip exceeds the shortest
-	drainShare    = 0.85                  // of the path's rate
+	drainShare    = 0.85                  // of the path's rate, less twice the loss: links that share a path overrate it
+	leastShare    = 0.5
 	drainFor      = 2 * time.Second
 )
 
@@ -34,7 +35,8 @@ func (b *overflowBrake) update(s pathSample, age time.Duration) bool {
 	overflows := lost > 1 && float64(lost) >= overflowLoss*float64(sent) && s.queueing >= overflowDelay
 	switch {
 	case b.limit == 0 && overflows:
-		b.limit, b.until = uint64(drainShare*float64(s.rate)), age+drainFor
+		share := max(drainShare-2*float64(lost)/float64(max(sent, lost)), leastShare)
+		b.limit, b.until = uint64(share*float64(s.rate)), age+drainFor
 	case b.limit != 0 && age >= b.until:
 		b.limit = 0
 	default:

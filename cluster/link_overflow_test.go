@@ -11,7 +11,8 @@ func TestOnlyAnOverflowBrakesALink(t *testing.T) {
 		sample pathSample
 		want   uint64
 	}{
-		"an overflow":            {pathSample{30, 6, queued, rate}, 85_000},
+		"an overflow":            {pathSample{32, 4, queued, rate}, 60_000},
+		"a heavy overflow":       {pathSample{30, 12, queued, rate}, 50_000},
 		"loss without a queue":   {pathSample{30, 6, time.Millisecond, rate}, 0},
 		"a queue without loss":   {pathSample{30, 0, queued, rate}, 0},
 		"1% loss beside a queue": {pathSample{1000, 10, queued, rate}, 0},
@@ -31,7 +32,7 @@ func TestABrakeIsReleasedEvenIfLossesGoOn(t *testing.T) {
 	for _, step := range []struct {
 		age  time.Duration
 		want uint64
-	}{{0, 85_000}, {drainFor / 2, 85_000}, {drainFor, 0}} {
+	}{{0, 50_000}, {drainFor / 2, 50_000}, {drainFor, 0}} {
 		sample.segments += 30
 		sample.retransmitted += 10
 		b.update(sample, step.age)
