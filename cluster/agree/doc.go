@@ -98,6 +98,7 @@
 //
 // A topic that somebody uses does all that at once. The others take turns, at a pace that keeps the queues short (turns.go), and have
 // one copy until then. A subscriber or a publisher at any relay ends the wait, since relays answer each other's requests at once.
+// Of those that wait, topics with recent events come first, since they may have forked.
 //
 // # After a partition
 //

@@ -40,6 +40,9 @@ func (r *Relay) Inspect(name string) (in Inspection) {
 	if t == nil || !t.opened || t.staged != nil || !r.complete(t) {
 		return in
 	}
+	if t.isDeferred && t.pinned { // it may be outdated, and the hold has begun its repair
+		return in
+	}
 	l := t.log
 	in = Inspection{Ring: l.visibleRing(), Head: l.visible, Erased: l.ended.Erased(), Route: l.router().route}
 	in.Feeds = slices.Collect(maps.Keys(l.marks))

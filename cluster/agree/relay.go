@@ -211,7 +211,7 @@ func (r *Relay) Receive(now time.Time, from string, m Message) {
 	t := r.topic(m.About())
 	switch m := m.(type) {
 	case Follow:
-		r.onFollow(t, from, m)
+		r.admitFollower(t, from, m)
 	case Begin:
 		r.onBegin(t, from, m)
 	case Entries:

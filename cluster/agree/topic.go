@@ -214,7 +214,7 @@ func (r *Relay) announce(t *topic) {
 	}
 	r.announceDeferral(t)
 	r.releaseEndAnswers(t)
-	if len(t.waiting) > 0 && r.complete(t) {
+	if len(t.waiting) > 0 && r.complete(t) && !t.awaitsConsent() {
 		waiting := t.waiting
 		t.waiting = nil
 		for _, name := range slices.Sorted(maps.Keys(waiting)) {

@@ -22,6 +22,8 @@ const (
 	allowedQueue = 100 * time.Millisecond // by which a copy may take longer than the distance explains
 	turnPatience = 5 * time.Second        // then a turn without progress is given to the next topic
 	turnsPerCall = 256
+
+	recentFor = time.Minute // before a relay was lost; see queueFor
 )
 
 // turns has the topics whose turn it is, and those that wait.
@@ -31,9 +33,9 @@ type turns struct {
 	bytes  int         // of those active
 	window int
 
-	// queues has the topics that somebody may be watching, and then the others. An entry is outdated
-	// unless its topic's waitsIn names that queue.
-	queues  [2][]*topic
+	// queues are served in the order of their names. An entry is outdated unless its topic's waitsIn
+	// names that queue.
+	queues  [idleQueue][]*topic
 	waiting int
 }
 
@@ -43,6 +45,7 @@ type queueName uint8
 const (
 	noQueue queueName = iota
 	watchedQueue
+	recentQueue
 	idleQueue
 )
 
@@ -67,11 +70,25 @@ func (r *Relay) announceDeferral(t *topic) {
 	if !t.isDeferred && (t.waitsIn == noQueue || !t.opened) {
 		return
 	}
-	isCurrent := r.complete(t) && (t.own == nil || t.own.backed || t.own.alone)
+	isCurrent := r.complete(t) && (t.own == nil || t.own.backed || t.own.alone || t.needsNoStandby())
 	if t.isDeferred == isCurrent {
 		t.isDeferred = !isCurrent
 		r.decide(Deferred{t.name, t.isDeferred})
 	}
+}
+
+// awaitsConsent reports whether this is an owner that has had to wait, and to which no standby has agreed
+// since. It may have been replaced long ago, so a follower must not take its log for the current one.
+func (t *topic) awaitsConsent() bool { return t.isDeferred && t.role == owner && !t.own.synced }
+
+// admitFollower handles a Follow, or keeps it until the owner has a standby's consent.
+func (r *Relay) admitFollower(t *topic, from string, m Follow) {
+	if !t.awaitsConsent() {
+		r.onFollow(t, from, m)
+		return
+	}
+	delete(t.children, from)
+	put(&t.waiting, from, m)
 }
 
 // SetDistance sets a function that returns the shortest round-trip time to a relay that was measured; zero: none was.
@@ -122,12 +139,23 @@ func (r *Relay) takeTurn(t *topic) bool {
 	case t.hasTurn:
 	case r.hasRoomForTurn():
 		r.beginTurn(t)
-	case len(t.children) > 0 || t.watched() || r.isInUse(t):
-		r.turns.enqueue(t, watchedQueue)
 	default:
-		r.turns.enqueue(t, idleQueue)
+		r.turns.enqueue(t, r.queueFor(t))
 	}
 	return t.hasTurn
+}
+
+// queueFor returns where a topic waits. Events since a relay was lost may be a branch, whose merge the
+// others expect within seconds (resume.go). Those from just before may be due to a view at the next owner.
+func (r *Relay) queueFor(t *topic) queueName {
+	lost := r.majority.shrunkAt
+	switch {
+	case t.watched() || r.isInUse(t):
+		return watchedQueue
+	case !lost.IsZero() && t.log.hasEventAfter(lost.Add(-recentFor)):
+		return recentQueue
+	}
+	return idleQueue
 }
 
 func (r *Relay) hasRoomForTurn() bool {
@@ -267,8 +295,8 @@ func (ts *turns) leaveQueue(t *topic) {
 func (ts *turns) next() *topic {
 	for {
 		name := watchedQueue
-		if len(ts.queues[name-1]) == 0 {
-			name = idleQueue
+		for len(ts.queues[name-1]) == 0 {
+			name++
 		}
 		q := ts.queues[name-1]
 		t := q[0]

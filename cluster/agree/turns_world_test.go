@@ -111,6 +111,8 @@ func (w *crowdedWorld) carryOut(name string) {
 			w.answers[d.Ticket] = d.Result
 		case Deferred:
 			w.deferred[[2]string{name, d.Topic}] = d.IsWaiting
+		case Forget:
+			delete(w.deferred, [2]string{name, d.Topic})
 		}
 	}
 	for _, m := range out.Messages {
@@ -226,8 +228,8 @@ func (w *crowdedWorld) awaitCopies(topics int) time.Duration {
 // waitingAt returns the last topic in a relay's queue that has a role there.
 func (w *crowdedWorld) waitingAt(name string, has role) string {
 	w.t.Helper()
-	for _, t := range slices.Backward(w.relays[name].turns.queues[idleQueue-1]) {
-		if t.waitsIn == idleQueue && t.role == has {
+	for _, t := range slices.Backward(slices.Concat(w.relays[name].turns.queues[:]...)) {
+		if t.waitsIn != noQueue && t.role == has {
 			return t.name
 		}
 	}
