@@ -49,11 +49,19 @@ func (s *states) CurrentState(ctx context.Context, topic, after string) (origin.
 		if after != "" && hasReached(ring, after) {
 			return true
 		}
-		if owner == nil && (after == "" || waited > commitTimeout) {
+		isDue := after == "" || waited > commitTimeout
+		if owner == nil && isDue && s.hasFoundOwner(ctx, topic) {
 			owner = s.askOwner(ctx, topic)
 		}
 		return owner != nil && hasCaughtUp(ring, owner)
 	})
+}
+
+// hasFoundOwner reports whether a held log has its owner. While an idle topic awaits its repair, the
+// relay that answers as the owner may have been replaced.
+func (s *states) hasFoundOwner(ctx context.Context, topic string) bool {
+	log, err := s.node.Inspect(ctx, sse.LogName(topic))
+	return err == nil && log.Ring != nil
 }
 
 // askOwner returns a topic's status with OwnerHead, or nil if no owner has answered.
