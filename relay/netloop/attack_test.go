@@ -106,7 +106,7 @@ func TestAttacks(t *testing.T) {
 		t.Run(a.name, func(t *testing.T) {
 			s := *s
 			s.t = t
-			before := heap()
+			before := heapInUse()
 			p := s.dialPeer(false)
 			sent := make(chan struct{})
 			go func() {
@@ -132,14 +132,14 @@ func TestAttacks(t *testing.T) {
 				p.Close()
 				return e.Stats().Connections == 1 && e.Stats().Requests == 0
 			})
-			if grown := int(heap()) - int(before); grown > 8<<20 {
+			if grown := int(heapInUse()) - int(before); grown > 8<<20 {
 				t.Errorf("%d bytes more are held", grown)
 			}
 		})
 	}
 }
 
-func heap() uint64 {
+func heapInUse() uint64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&m)

@@ -49,6 +49,7 @@ type conn struct {
 	since            tick                   // when the phase began; in the phase open, when the last stream or handler ended
 	groups           fanout.Groups[*stream] // of the streams that follow fanouts
 	waiting          *stream                // streams to be asked without a fanout, a circle of which this is the last
+	mirror           *mirrorSender          // nil = the client is no mirror
 	streams          int32                  // that are open
 	handlers         int32                  // that are running, also for closed streams
 	arrived          int32                  // bytes: in HTTP/1.1 after the request, in HTTP/2 of what is partial

@@ -32,7 +32,7 @@ func (c *conn) setAlarm() {
 func (c *conn) check() (next tick, ok bool) {
 	l := c.loop
 	d := deadline{now: l.tick}
-	if len(c.unsent) > 0 && d.passed(c.progress+l.stall) {
+	if c.isFull() && d.passed(c.progress+l.stall) {
 		l.count.Stalled++
 		c.abort(push.ErrStalled)
 	}

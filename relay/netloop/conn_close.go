@@ -68,7 +68,7 @@ func (c *conn) abort(cause error) {
 	l.wheel.Unset(&c.alarm)
 	l.poll.forget(c)
 	_ = c.socket.close()
-	c.unsent, c.waiting = nil, nil
+	c.unsent, c.waiting, c.mirror = nil, nil, nil
 	*c.peerSlot() = peerInfo{}
 	l.conns.remove(c)
 	l.connections.Add(-1)

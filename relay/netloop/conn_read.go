@@ -19,6 +19,10 @@ func (c *conn) ready(readable, writable bool) {
 	if readable {
 		c.queueRead()
 	}
+	if writable && c.mirror != nil && c.mirror.isFull {
+		c.mirror.isFull = false
+		l.queueServe(c)
+	}
 	if writable && len(c.unsent) > 0 {
 		c.flush()
 		if len(c.unsent) == 0 && c.phase != closed {

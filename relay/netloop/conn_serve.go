@@ -21,9 +21,13 @@ func (c *conn) serve(more bool) {
 		return
 	}
 	out := c.appendControl(l.out[:0])
-	out = c.serveMarked(out)
-	if more {
-		out = c.serveWaiting(out)
+	switch {
+	case c.mirror != nil:
+		out = c.serveMirror(out)
+	case more:
+		out = c.serveWaiting(c.serveMarked(out))
+	default:
+		out = c.serveMarked(out)
 	}
 	out = c.appendControl(out)
 	l.out = out[:0]
@@ -47,7 +51,7 @@ func (c *conn) queueRemaining() {
 	if c.groups.First() != nil {
 		c.loop.queueServe(c)
 	}
-	if c.waiting != nil {
+	if c.waiting != nil || c.mirror != nil && c.mirror.canSend() {
 		c.loop.queueServeMore(c)
 	}
 }
@@ -77,7 +81,7 @@ func (c *conn) serveMarked(out []byte) []byte {
 			}
 			s := g.Next()
 			if s.flags&(inWaiting|blocked) == 0 {
-				out = c.pull(s, out)
+				out = c.pull(s, out, quantum)
 			}
 		}
 	}
@@ -87,22 +91,28 @@ func (c *conn) serveMarked(out []byte) []byte {
 // serveWaiting asks each waiting stream once, as far as there is room.
 func (c *conn) serveWaiting(out []byte) []byte {
 	for last := c.waiting; c.waiting != nil && turnBytes-len(out) >= leastRoom; {
-		s := c.waiting.next
-		if s == c.waiting {
-			c.waiting = nil
-		} else {
-			c.waiting.next = s.next
-		}
-		s.next = nil
+		s := c.popWaiting()
 		s.flags &^= inWaiting
 		if s.flags&gone == 0 {
-			out = c.pull(s, out)
+			out = c.pull(s, out, quantum)
 		}
 		if s == last {
 			break
 		}
 	}
 	return out
+}
+
+// popWaiting removes the first waiting stream. It keeps its flag.
+func (c *conn) popWaiting() *stream {
+	s := c.waiting.next
+	if s == c.waiting {
+		c.waiting = nil
+	} else {
+		c.waiting.next = s.next
+	}
+	s.next = nil
+	return s
 }
 
 // wait has s asked in one of the next turns.
@@ -123,8 +133,8 @@ func (c *conn) wait(s *stream) {
 	}
 }
 
-// pull appends data of s, up to a quantum.
-func (c *conn) pull(s *stream, out []byte) []byte {
+// pull appends data of s, up to budget bytes.
+func (c *conn) pull(s *stream, out []byte, budget int) []byte {
 	l := c.loop
 	if s.flags&interim != 0 {
 		s.flags &^= interim
@@ -140,7 +150,7 @@ func (c *conn) pull(s *stream, out []byte) []byte {
 			return out
 		}
 	}
-	for budget := quantum; ; {
+	for {
 		room := min(turnBytes-frameRoom-len(out), budget)
 		if room < leastRoom {
 			c.wait(s)

@@ -13,19 +13,8 @@ const (
 
 var errUnsent = errors.New("netloop: the peer asks for answers and does not read")
 
-// tuneForRelay chooses the congestion control of a connection to a mirror, and tells the body which it is.
-func (c *conn) tuneForRelay(body push.Body) {
-	b, isToRelay := body.(interface {
-		SendsToRelay(congestionControl string)
-	})
-	s, isTunable := c.socket.(interface{ chooseCongestionControl() string })
-	if !isToRelay || !isTunable {
-		return
-	}
-	if name := s.chooseCongestionControl(); name != "" {
-		b.SendsToRelay(name)
-	}
-}
+// isFull reports whether the connection waits for room in its socket, since c.progress.
+func (c *conn) isFull() bool { return len(c.unsent) > 0 || c.mirror != nil && c.mirror.isFull }
 
 // send sends p, through TLS if there is any.
 func (c *conn) send(p []byte) {

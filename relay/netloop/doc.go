@@ -30,6 +30,8 @@
 // by one turn at most. Everything that is due on a connection is written at once. If the socket does not take all of it, the rest waits in
 // the connection, which asks no Body for more until then.
 //
+// The connection of a mirror is the exception: its streams send by fair queueing, and its turns shrink to the path's rate (conn_mirror.go).
+//
 // It ends in steps. After [Engine.Leave] clients open nothing new, and streams go on. When the context of [Engine.Run] ends, the listeners
 // are closed, and streams have the time of Options.Drain to end.
 //

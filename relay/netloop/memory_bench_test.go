@@ -82,7 +82,7 @@ func BenchmarkMemoryOfTheDeaf(b *testing.B) {
 	for b.Loop() {
 		c := startCrowd(b, "deaf", s.secure, all, 1)
 		wait(b, "all to subscribe", func() bool { return g.open.Load() == all })
-		before := heap()
+		before := heapInUse()
 		written := func() uint64 { return e.Stats().Written }
 		start := written()
 		for last := uint64(0); ; {
@@ -96,7 +96,7 @@ func BenchmarkMemoryOfTheDeaf(b *testing.B) {
 			}
 			last = n
 		}
-		b.ReportMetric(float64(heap()-before)/all/1024, "KiB-heap/client")
+		b.ReportMetric(float64(heapInUse()-before)/all/1024, "KiB-heap/client")
 		b.ReportMetric(float64(written()-start)/all/1024, "KiB-taken-by-the-kernel/client")
 		c.leave()
 		wait(b, "all to leave", func() bool { return g.open.Load() == 0 })

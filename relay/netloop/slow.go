@@ -49,9 +49,9 @@ func (f *findSlow) run(l *loop) {
 	})
 }
 
-// findSlow calls add for each subscriber that waits for the client.
+// findSlow calls add for each subscriber that waits for the client. Of a mirror, only the busiest topic is named.
 func (c *conn) findSlow(add func(push.Body, net.Addr, time.Duration)) {
-	full := len(c.unsent) > 0
+	full := c.isFull()
 	check := func(s *stream) {
 		since := s.since
 		if full {
@@ -61,9 +61,14 @@ func (c *conn) findSlow(add func(push.Body, net.Addr, time.Duration)) {
 			add(s.body, c.remote, time.Duration(c.loop.tick-since)*tickLength)
 		}
 	}
-	if c.http2 != nil {
+	switch {
+	case c.mirror != nil && full:
+		if s := c.mirror.busiest(); s != nil {
+			check(s)
+		}
+	case c.http2 != nil:
 		c.http2.Each(func(s *h2.Stream) { check(s.Owner.(*stream)) })
-	} else if c.only != nil {
+	case c.only != nil:
 		check(c.only)
 	}
 }

@@ -3,6 +3,7 @@ package netloop
 import (
 	"errors"
 	"io"
+	"math"
 	"net"
 	"syscall"
 	"time"
@@ -89,6 +90,38 @@ func (s *fdSocket) chooseCongestionControl() string {
 	}
 	name, _ := unix.GetsockoptString(s.fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 	return name
+}
+
+func (s *fdSocket) samplePath() (pathSample, bool) {
+	info, err := unix.GetsockoptTCPInfo(s.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil || info.Rtt == 0 {
+		return pathSample{}, false
+	}
+	windowRate := uint64(info.Snd_cwnd) * uint64(info.Snd_mss) * 1e6 / uint64(info.Rtt)
+	return pathSample{
+		roundTrip:  time.Duration(info.Rtt) * time.Microsecond,
+		queueing:   (time.Duration(info.Rtt) - time.Duration(info.Min_rtt)) * time.Microsecond,
+		pacingRate: int64(min(info.Pacing_rate, math.MaxInt64)), windowRate: int64(windowRate),
+		bytes: info.Bytes_sent, segments: info.Data_segs_out, retransmitted: info.Total_retrans, delivered: info.Delivered,
+	}, true
+}
+
+func (s *fdSocket) limitRate(bytes int64) {
+	limit := -1
+	if bytes > 0 && bytes <= math.MaxInt32 {
+		limit = int(bytes)
+	}
+	_ = unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, limit) // it works without
+}
+
+func (s *fdSocket) limitUnsent(bytes int) {
+	_ = unix.SetsockoptInt(s.fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) // it works without
+}
+
+// hasRoom is needed because a write fills the last segment up to 64 KiB, whatever the limit.
+func (s *fdSocket) hasRoom() bool {
+	ready, err := unix.Poll([]unix.PollFd{{Fd: int32(s.fd), Events: unix.POLLOUT}}, 0)
+	return ready > 0 || err != nil
 }
 
 // setSocketOptions limits how many unsent bytes the kernel keeps, and how long sent ones may stay unacknowledged before it closes the

@@ -108,6 +108,9 @@ func (c *conn) drop(s *stream, cause error) {
 		}
 	}
 	l.fanouts.Unfollow(s)
+	if c.mirror != nil {
+		delete(c.mirror.finish, s)
+	}
 	if c.only == s {
 		c.only = nil
 	}
