@@ -46,6 +46,9 @@ func (r *replica) run() {
 		if failures++; p.connected {
 			failures, p.round = 0, 0
 		}
+		if err == errLate { // a second connection would only compete for a slow path
+			next--
+		}
 		refusal := p.outlook(err)
 		missed := false
 		r.update(func() {

@@ -81,7 +81,7 @@ func (u *upstream) report(ctx context.Context, token string, report audience.Mir
 	if u.noH2C.Load() {
 		transport = u.http1
 	}
-	res, err := transport.RoundTrip(req)
+	res, err := transport.RoundTrip(req.WithContext(watchConnection(ctx, transport)))
 	if err != nil {
 		return nil, err
 	}

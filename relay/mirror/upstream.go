@@ -24,8 +24,6 @@ import (
 
 const (
 	connectTimeout  = 3 * time.Second
-	pingAfter       = 2 * time.Second // of silence on a connection
-	pingTimeout     = 3 * time.Second
 	responseTimeout = 20 * time.Second // a relay can wait for a feed, a log and an id in turn
 )
 
@@ -45,9 +43,16 @@ func newUpstream(url string, c Config) *upstream {
 	if dial == nil {
 		dial = (&net.Dialer{Timeout: connectTimeout}).DialContext
 	}
+	dialWatched := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return &watchedConn{Conn: conn}, nil
+	}
 	transport := func(h2c bool) *http.Transport {
 		t := &http.Transport{
-			DialContext:         dial,
+			DialContext:         dialWatched,
 			TLSClientConfig:     c.TLS.Clone(),
 			TLSHandshakeTimeout: 2 * connectTimeout,
 			IdleConnTimeout:     time.Minute,
@@ -150,7 +155,7 @@ func (u *upstream) open(ctx context.Context, r request) (_ *stream, err error) {
 	began := time.Now()
 	var connecting atomic.Int64 // a time.Duration
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { connecting.Store(int64(time.Since(began))) }})
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
+	req, err := http.NewRequestWithContext(watchConnection(ctx, transport), http.MethodGet, target, nil)
 	if err != nil {
 		return nil, err
 	}
