@@ -651,7 +651,7 @@ tests:
       - {eval_time: 7m, expr: *fired}
       - {eval_time: 8m, expr: *fired}
 
-  - name: an edge keeps skipping, a mirror is behind, and another mirror skips once
+  - name: an edge keeps skipping, a mirror is behind, another skips once, and a third is cut off
     interval: 1m
     input_series:
       - {series: 'freshet_cluster_skips_total{job="freshet", instance="edge"}', values: "0x4 6+6x30"}
@@ -660,6 +660,9 @@ tests:
       - {series: 'freshet_relay_subscribers{job="freshet", instance="edge"}', values: "100x35"}
       - {series: 'freshet_mirror_behind_topics{job="freshet", instance="mirror"}', values: "0x4 2x30"}
       - {series: 'freshet_mirror_skips_total{job="freshet", instance="once"}', values: "0x4 1x30"}
+      - {series: 'freshet_mirror_up{job="freshet", instance="mirror"}', values: "1x35"}
+      - {series: 'freshet_mirror_behind_topics{job="freshet", instance="cut"}', values: "0x4 2x30"}
+      - {series: 'freshet_mirror_up{job="freshet", instance="cut"}', values: "1x4 0x30"}
     alert_rule_test:
       - {eval_time: 6m, alertname: FreshetRelayBehind}
       - eval_time: 8m

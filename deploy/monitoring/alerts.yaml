@@ -250,11 +250,13 @@ groups:
           summary: "The mirror {{ $labels.instance }} cannot reach any upstream"
           runbook: runbook.md#freshetmirrorcutoff
 
-      # A relay that keeps skipping is current for a moment after each skip.
+      # A relay that keeps skipping is current for a moment after each skip. A mirror without any
+      # upstream is left to FreshetMirrorCutOff.
       - alert: FreshetRelayBehind
         expr: |
           max by (job, instance) (
-            freshet_cluster_behind_topics > 0 or freshet_mirror_behind_topics > 0
+            freshet_cluster_behind_topics > 0
+              or (freshet_mirror_behind_topics > 0 unless freshet_mirror_up + freshet_mirror_up offset 1m == 0)
               or freshet_cluster_skips_total > freshet_cluster_skips_total offset 1m
               or freshet_mirror_skips_total > freshet_mirror_skips_total offset 1m
           )

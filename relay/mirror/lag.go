@@ -26,14 +26,15 @@ type currency struct {
 	interval time.Duration
 }
 
-// lag returns for how long a connected replica has not been known to be current, if its viewers are
-// marked for that; else 0. The replica is locked.
+// lag returns how far a replica is behind, if its viewers are marked for that; else 0. A slow path also
+// breaks streams, so it need not have one. The replica is locked.
 func (r *replica) lag(now time.Time) time.Duration {
-	lag := now.Sub(r.current.at)
-	if r.upstream == nil || r.ended || r.current.at.IsZero() || lag <= r.current.interval+pulseGrace {
+	unproven, allowed := now.Sub(r.current.at), r.current.interval+pulseGrace
+	if r.ended || r.current.at.IsZero() || unproven <= allowed {
 		return 0
 	}
-	return lag
+	// A busy topic can go without a pulse for good, while it has all up to its newest event.
+	return max(allowed, min(unproven, now.Sub(r.ring.LastEvent())))
 }
 
 // behindTopics sums up one sweep.
@@ -58,7 +59,7 @@ func (m *Mirror) reportBehind(now time.Time, b behindTopics) {
 	switch last := &m.lagLog.lastBehind; {
 	case b.count > 0:
 		if last.IsZero() {
-			m.config.Log.Warn("topics are behind: the path from the upstream is too slow, or the upstream is behind",
+			m.config.Log.Warn("topics are behind: the path from the upstream is too slow or broken, or the upstream is behind",
 				"topics", b.count, "topic", b.worst, "lag", b.lag.Round(100*time.Millisecond))
 		}
 		*last = now
@@ -77,7 +78,7 @@ func (r *replica) noteSkip(next *ringbuf.Ring) {
 	r.skipped = time.Now()
 	m.metrics.skips.Inc()
 	if minute := time.Now().Unix() / 60; m.lagLog.skippedIn.Swap(minute) != minute {
-		m.config.Log.Warn("skipped events of a topic: the mirror fell behind the upstream's log",
+		m.config.Log.Warn("skipped events of a topic: the path from the upstream is too slow",
 			"topic", r.name, "events", next.Oldest().Seq()-head)
 	}
 }

@@ -14,16 +14,21 @@ type Topic struct {
 	Ring  *ringbuf.Ring // for reading only
 	Ended bool
 
-	Behind  time.Duration // since it was last known to be current, if viewers are marked for that; else 0
+	Behind  time.Duration // how far, if viewers are marked for that and an upstream responds; else 0
 	Skipped time.Time     // when it last skipped events; zero = never
 }
 
 // Topics returns, sorted by name, the first limit topics that have a prefix and sort behind after.
 func (m *Mirror) Topics(prefix, after string, limit int) (list []Topic) {
+	isCutOff := m.link.Load().err != nil
 	for _, r := range m.all() {
 		r.update(func() {
 			if r.name > after && strings.HasPrefix(r.name, prefix) && r.ring != nil && r.refusal == nil {
-				list = append(list, Topic{r.name, r.ring, r.ended, r.lag(time.Now()), r.skipped})
+				t := Topic{Name: r.name, Ring: r.ring, Ended: r.ended, Skipped: r.skipped}
+				if !isCutOff {
+					t.Behind = r.lag(time.Now())
+				}
+				list = append(list, t)
 			}
 		})
 	}

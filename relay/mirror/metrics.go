@@ -21,12 +21,12 @@ func (m *Mirror) registerMetrics() {
 		failures: counter("freshet_mirror_pull_failures_total", "Upstream streams that broke or were refused."),
 		refused:  counter("freshet_mirror_pulls_refused_total", "Topics not pulled because of mirror.max_pulls or a client's share."),
 		queries:  counter("freshet_mirror_route_queries_total", "Ids that an upstream was asked to resolve."),
-		skips:    counter("freshet_mirror_skips_total", "Times that a topic fell behind the upstream's log, and went on from a copy. Its viewers got a gap."),
+		skips:    counter("freshet_mirror_skips_total", "Times that a topic fell too far behind, and went on from a copy. Its viewers got a gap."),
 		behind: register.NewGauge(prometheus.GaugeOpts{
-			Name: "freshet_mirror_behind_topics", Help: "Topics that have an upstream stream, but whose pulses are so late that their viewers are marked.",
+			Name: "freshet_mirror_behind_topics", Help: "Topics whose pulses are so late that their viewers are marked.",
 		}),
 		lag: register.NewGauge(prometheus.GaugeOpts{
-			Name: "freshet_mirror_behind_seconds", Help: "For how long the latest of those topics has not been known to be current; 0 if there is none.",
+			Name: "freshet_mirror_behind_seconds", Help: "How far the latest of those topics is behind; 0 if there is none.",
 		}),
 		disconnected: register.NewGauge(prometheus.GaugeOpts{
 			Name: "freshet_mirror_disconnected_topics", Help: "Topics that have had no upstream stream for ten seconds.",

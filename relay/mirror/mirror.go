@@ -22,7 +22,8 @@
 //
 // A topic's first viewer waits only for the state, and the older events follow (backfill.go). A mirror that
 // falls behind the upstream's log gets a new copy. If the log outruns that too, the upstream ends it with
-// the state at its head, so the mirror skips and never freezes (lag.go reports both).
+// the state at its head, so the mirror skips and never freezes. It does the same for a mirror that is 15 s
+// behind within the log, and does not gain (lag.go reports all this).
 //
 // Of a log larger than half of the memory, a replica copies the state and the newest events. A state
 // that has lost keys to eviction is copied again once there is room (memory.go). A viewer that has the

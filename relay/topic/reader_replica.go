@@ -20,7 +20,8 @@ type replicaProgress struct {
 	hasStatus  bool
 	lostBefore uint64
 	parked     bool
-	backlog    int       // see Subscription.ReplicateWithin
+	backlog    int // see Subscription.ReplicateWithin
+	race       race
 	asked      time.Time // when the mirror's request arrived; see replication.Pulse
 }
 
@@ -146,6 +147,9 @@ func (r *reader) readReplica(b *batch) readResult {
 		case t.erased.Load(): // the stream ends once a status has said so
 		case s.cursor.Seq() < r.ring.Oldest().Seq():
 			r.oweCopy()
+		case r.losesRace():
+			r.oweCopy()
+			r.replica.copy.skips = true
 		case r.ring.Lag(s.cursor) > 0 && s.cursor.Seq() < announced:
 			result = r.readConsecutive(b, announced)
 		case t.set.drain.includes(s.rank):
@@ -256,7 +260,7 @@ func (r *reader) readCopy(b *batch, upTo uint64) readResult {
 		if c.announced = b.offerFrame(r, replication.Append(nil, replication.KindCopy, nil)); !c.announced {
 			return readFull
 		}
-	case next.Seq() < r.ring.Oldest().Seq() && r.isOutrun() && r.canSkip():
+	case next.Seq() < r.ring.Oldest().Seq() && r.isOutrun() && r.canSkip(), c.skips && r.canSkip():
 		return r.skipToHead(b)
 	case next.Seq() < oldest.Seq():
 		events, _, _ := r.ring.Changes(&next, ringbuf.StateQuery{UpTo: oldest, Bytes: b.room()})

@@ -11,6 +11,9 @@ import (
 const (
 	// copyPatience is for how long a copy may lose its race against the log's eviction.
 	copyPatience = 2 * time.Second
+	// A mirror skips if it is more than skipAfter behind, and has hardly gained during raceTime.
+	skipAfter = 15 * time.Second
+	raceTime  = 5 * time.Second
 	// leastDeferred is the size of a log that fits into a new connection's first round trip.
 	leastDeferred = 16 << 10
 )
@@ -23,6 +26,7 @@ type copyProgress struct {
 	base      ringbuf.Cursor // the events sent since then are consecutive
 	goal      ringbuf.Cursor // the keys that the state has left out have changed up to here
 	isInLog   bool           // consecutive events were sent
+	skips     bool           // it is to have only the state; see losesRace
 	hasOlder  bool           // see replication.Checkpoint
 }
 
@@ -33,6 +37,47 @@ func (r *reader) deferOlder(asked time.Time) {
 	if since := r.ring.Since(asked); isWorthIt && since.Seq() > c.oldest.Seq() {
 		c.oldest, c.hasOlder = since, true
 	}
+}
+
+// A race is a mirror's attempt to catch up with a log that is more than skipAfter ahead.
+type race struct {
+	since time.Time     // zero = there is none
+	lag   time.Duration // at that time
+}
+
+// losesRace reports whether the mirror should skip to the state: it is far behind, it hardly gains, and
+// the state is much less than what it lacks. So after a stall or an outage, it gets all that the log has.
+func (r *reader) losesRace() bool {
+	last := &r.replica.race
+	lag := r.commitLag()
+	switch {
+	case lag <= skipAfter:
+		*last = race{}
+		return false
+	case last.since.IsZero():
+		*last = race{time.Now(), lag}
+		return false
+	case time.Since(last.since) < raceTime:
+		return false
+	}
+	gains := last.lag-lag > time.Since(last.since)/10
+	*last = race{time.Now(), lag}
+	lacks := r.ring.LogBytes() / max(1, r.ring.Len()) * int(r.ring.Lag(r.sub.cursor))
+	return !gains && lacks > 2*r.ring.StateBytes() && r.canSkip()
+}
+
+// commitLag returns the time between the commits of the next event and the newest.
+func (r *reader) commitLag() time.Duration {
+	at, last := r.sub.cursor, r.ring.Last(1)
+	if r.ring.Lag(at) < 2 {
+		return 0
+	}
+	next, _, hasNext := r.ring.Step(&at)
+	newest, _, hasNewest := r.ring.Step(&last)
+	if !hasNext || !hasNewest {
+		return 0
+	}
+	return newest.Commit.Sub(next.Commit)
 }
 
 // isOutrun reports whether the log moves faster than a copy, which it has just overtaken.
