@@ -89,6 +89,9 @@ func stepOf(q Query, byRelay map[string]Findings) Step {
 			step.withoutView = append(step.withoutView, relay)
 		}
 	}
+	if best.Pace.Behind > 0 {
+		step.Marks = append(slices.Clip(step.Marks), MarkBehind)
+	}
 	step.isFed = best.IsFed
 	switch {
 	case step.View != nil: // feeds skip a view's topics

@@ -188,6 +188,9 @@ func TestARelayThatDoesNotKeepUpIsNamed(t *testing.T) {
 		if got.Cause.Code != Replication || !strings.Contains(got.Cause.Text, want) {
 			t.Errorf("got %+v, want %q", got.Cause, want)
 		}
+		if s := &got.Steps[0]; s.has(MarkBehind) != s.IsMirror {
+			t.Errorf("the copy at %s has the marks %q", s.Relay, s.Marks)
+		}
 	}
 }
 

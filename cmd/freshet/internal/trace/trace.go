@@ -132,6 +132,7 @@ const (
 	MarkLostKeys   Mark = "lost_keys" // it is partial for the first reason
 	MarkEvicted    Mark = "evicted"   // the state has lost this value, and only the log has it
 	MarkSourceDown Mark = "source_down"
+	MarkBehind     Mark = "behind" // this copy gets its events so late that its viewers are marked
 	MarkEnded      Mark = "ended"
 )
 
