@@ -67,15 +67,28 @@ func (a *admission) resize(l *Limits, connections *clients.Quota) {
 // left in the end. If a limit is reached, subscriber returns its name.
 func (a *admission) subscriber(remote string) (_ *clients.Holder, over limit) {
 	client := clients.ParseAddr(remote)
+	holder, over := a.takeSubscriber(client)
+	if over != "" {
+		return nil, over
+	}
+	if n := a.subscribers.TakenBy(holder); int64(n) >= a.crowd.from.Load() && client.IsValid() {
+		a.crowd.report(client, n)
+	}
+	return holder, ""
+}
+
+// mirrorStream is subscriber for a mirror. It has a stream for each topic, which makes no crowd.
+func (a *admission) mirrorStream(remote string) (_ *clients.Holder, over limit) {
+	return a.takeSubscriber(clients.ParseAddr(remote))
+}
+
+func (a *admission) takeSubscriber(client netip.Addr) (_ *clients.Holder, over limit) {
 	holder, err := a.subscribers.Take(client)
 	switch err {
 	case clients.ErrFull:
 		return nil, limitSubscribers
 	case clients.ErrShare:
 		return nil, limitAddressShare
-	}
-	if n := a.subscribers.TakenBy(holder); int64(n) >= a.crowd.from.Load() && client.IsValid() {
-		a.crowd.report(client, n)
 	}
 	return holder, ""
 }

@@ -40,3 +40,16 @@ func TestCrowdIsLoggedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestAMirrorIsNoCrowd(t *testing.T) {
+	var log bytes.Buffer
+	r := newTestRelay(t, Config{Limits: Limits{Subscribers: 400, AddressShare: 0.1}, Log: slog.New(slog.NewTextHandler(&log, nil))})
+	for range 30 {
+		if _, over := r.admission.mirrorStream("192.0.2.1:1"); over != "" {
+			t.Fatal("refused: ", over)
+		}
+	}
+	if log.Len() > 0 {
+		t.Errorf("the log says %q", &log)
+	}
+}

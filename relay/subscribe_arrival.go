@@ -221,8 +221,12 @@ func (a *arrival) count() *refusal {
 	if !a.wanted.Client.IsValid() {
 		remote = "" // see isFromCache
 	}
+	admit := (*admission).subscriber
+	if a.wanted.Mirror {
+		admit = (*admission).mirrorStream
+	}
 	for ; a.counted < len(a.wanted.Parts); a.counted++ {
-		holder, over := a.relay.admission.subscriber(remote)
+		holder, over := admit(a.relay.admission, remote)
 		if over != "" {
 			return deferred(a.relay.tooManySubscribers(over))
 		}
