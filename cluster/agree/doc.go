@@ -139,7 +139,7 @@
 //	relay.go topic.go message.go decision.go         what goes in and out, and the state of a topic
 //	placement.go peers.go detour.go                  who should own a topic; who is here, and how to reach them
 //	takeover.go claim.go standby.go handover.go      how a topic gets an owner and a standby
-//	review.go turns.go                               in which order and at which pace all topics do
+//	review.go turns*.go                              in which order and at which pace all topics do
 //	publish.go commit.go end*.go                     how an event is committed, and how a topic ends
 //	follow*.go parent.go priority.go                 how the log comes to other relays
 //	merge*.go resume*.go log_route.go ids.go         how a lost branch is merged, and where subscribers go on

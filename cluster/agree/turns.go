@@ -22,8 +22,6 @@ const (
 	allowedQueue = 100 * time.Millisecond // by which a copy may take longer than the distance explains
 	turnPatience = 5 * time.Second        // then a turn without progress is given to the next topic
 	turnsPerCall = 256
-
-	recentFor = time.Minute // before a relay was lost; see queueFor
 )
 
 // turns has the topics whose turn it is, and those that wait.
@@ -39,56 +37,12 @@ type turns struct {
 	waiting int
 }
 
-// queueName says in which of the queues a topic waits.
-type queueName uint8
-
-const (
-	noQueue queueName = iota
-	watchedQueue
-	recentQueue
-	idleQueue
-)
-
 type turn struct {
 	topic   *topic
 	bytes   int
 	began   instant
 	renewed instant // when it began, or when a long message last got on
 	place   *linked.Element
-}
-
-// Deferred says whether an opened log may be outdated because it has had to wait for its turn. Another
-// relay may be committing events meanwhile, so new subscribers should wait.
-type Deferred struct {
-	Topic     string
-	IsWaiting bool
-}
-
-func (Deferred) decision() {}
-
-func (r *Relay) announceDeferral(t *topic) {
-	if !t.isDeferred && (t.waitsIn == noQueue || !t.opened) {
-		return
-	}
-	isCurrent := r.complete(t) && (t.own == nil || t.own.backed || t.own.alone || t.needsNoStandby())
-	if t.isDeferred == isCurrent {
-		t.isDeferred = !isCurrent
-		r.decide(Deferred{t.name, t.isDeferred})
-	}
-}
-
-// awaitsConsent reports whether this is an owner that has had to wait, and to which no standby has agreed
-// since. It may have been replaced long ago, so a follower must not take its log for the current one.
-func (t *topic) awaitsConsent() bool { return t.isDeferred && t.role == owner && !t.own.synced }
-
-// admitFollower handles a Follow, or keeps it until the owner has a standby's consent.
-func (r *Relay) admitFollower(t *topic, from string, m Follow) {
-	if !t.awaitsConsent() {
-		r.onFollow(t, from, m)
-		return
-	}
-	delete(t.children, from)
-	put(&t.waiting, from, m)
 }
 
 // SetDistance sets a function that returns the shortest round-trip time to a relay that was measured; zero: none was.
@@ -143,19 +97,6 @@ func (r *Relay) takeTurn(t *topic) bool {
 		r.turns.enqueue(t, r.queueFor(t))
 	}
 	return t.hasTurn
-}
-
-// queueFor returns where a topic waits. Events since a relay was lost may be a branch, whose merge the
-// others expect within seconds (resume.go). Those from just before may be due to a view at the next owner.
-func (r *Relay) queueFor(t *topic) queueName {
-	lost := r.majority.shrunkAt
-	switch {
-	case t.watched() || r.isInUse(t):
-		return watchedQueue
-	case !lost.IsZero() && t.log.hasEventAfter(lost.Add(-recentFor)):
-		return recentQueue
-	}
-	return idleQueue
 }
 
 func (r *Relay) hasRoomForTurn() bool {
@@ -266,44 +207,4 @@ func (ts *turns) end(t *topic) {
 	ts.bytes -= x.bytes
 	delete(ts.active, t)
 	t.hasTurn = false
-}
-
-// enqueue lets a topic wait in a queue, unless it does in that or in a better one.
-func (ts *turns) enqueue(t *topic, name queueName) {
-	if t.waitsIn != noQueue && t.waitsIn <= name {
-		return
-	}
-	if t.waitsIn == noQueue {
-		ts.waiting++
-	}
-	t.waitsIn = name
-	ts.queues[name-1] = append(ts.queues[name-1], t)
-}
-
-func (ts *turns) leaveQueue(t *topic) {
-	if t.waitsIn == noQueue {
-		return
-	}
-	t.waitsIn = noQueue
-	ts.waiting--
-	if ts.waiting == 0 {
-		clear(ts.queues[:])
-	}
-}
-
-// next takes the first topic that waits out of its queue. There must be one.
-func (ts *turns) next() *topic {
-	for {
-		name := watchedQueue
-		for len(ts.queues[name-1]) == 0 {
-			name++
-		}
-		q := ts.queues[name-1]
-		t := q[0]
-		q[0], ts.queues[name-1] = nil, q[1:]
-		if t.waitsIn == name {
-			ts.leaveQueue(t)
-			return t
-		}
-	}
 }
