@@ -22,7 +22,6 @@ type Log struct {
 	tail          []Entry
 	ids           map[string]uint64 // of the tail: by the origin's id, the sequence
 	ended         Ending
-	isShort       bool // an edge began it from a state, so other relays may have older events
 
 	spans Lineage
 	lost  []Branch
@@ -31,6 +30,7 @@ type Log struct {
 	past    *records // the same for events that are gone or were never here, and the highest number of each key; by time
 	items   *records // the events that origins gave an id
 	highest uint32   // the record in past that raiseHighest changed last
+	isShort bool     // an edge began the log from a state, so other relays may have older events; here to save padding
 	keys    int      // publishers' keys in past
 
 	rare   *rarities

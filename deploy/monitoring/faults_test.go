@@ -41,7 +41,10 @@ var allFaults = []fault{
 	}},
 	{"freshet-minority", []string{"FreshetMajorityLost"}, func(s *scene) []string {
 		last := s.member("last", "")
-		others := []*child.Process{s.member("second", last.URL("gossip")), s.member("third", last.URL("gossip"))}
+		others := []*child.Process{ // without expect, a slow one would be ready before it has met the others
+			s.member("second", last.URL("gossip"), "-set", "cluster.expect=2"),
+			s.member("third", last.URL("gossip"), "-set", "cluster.expect=3"),
+		}
 		for _, relay := range others {
 			_ = relay.Kill()
 		}

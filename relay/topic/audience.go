@@ -27,8 +27,8 @@ type audience struct {
 	woken   uint64     // sequence of the newest event for which streams were woken
 	wokenIn uint16     // its revision
 	present int32      // number of subscribers, including those whose stream has not begun
-
-	leftAt uint32 // guarded by mu: when the last subscriber left, in Unix seconds
+	parked  int32      // those that need no open log; see reader.park
+	leftAt  uint32     // when the last subscriber left, in Unix seconds
 
 	filtered    atomic.Int32 // readers with a key filter; not guarded, and here to save padding
 	wakePending atomic.Bool  // see wakeAfter

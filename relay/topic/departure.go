@@ -16,7 +16,7 @@ import (
 type departure struct {
 	reached atomic.Uint32 // how many ranks leave; from bit firstRank on, the first of them; and the bit everybody
 
-	due float64 // the part of a rank that release has not sent away yet; owned by its caller
+	due float32 // the part of a rank that release has not sent away yet; owned by its caller
 }
 
 const (
@@ -50,12 +50,12 @@ func (d *departure) isForEverybody() bool { return d.reached.Load()&everybody !=
 // release sends a share of the subscribers away, unless run has begun. Small shares add up until they are a whole rank.
 // It returns true if the subscribers must be woken.
 func (d *departure) release(share float64) bool {
-	d.due += min(share, mostReleased) * ranks
+	d.due += float32(min(share, mostReleased) * ranks)
 	before, n := d.reached.Load(), uint32(d.due)
 	if n == 0 || before&everybody != 0 {
 		return false
 	}
-	d.due -= float64(n)
+	d.due -= float32(n)
 	first := uint8(before>>firstRank + before)
 	return d.reached.CompareAndSwap(before, uint32(first)<<firstRank|n)
 }

@@ -225,9 +225,9 @@ func (r *reader) park(parked bool) {
 	t.audience.mu.Lock()
 	defer t.audience.mu.Unlock()
 	if r.replica.parked = parked; parked {
-		t.parked++
+		t.audience.parked++
 	} else {
-		t.parked--
+		t.audience.parked--
 	}
 	t.openOrClose()
 }

@@ -39,7 +39,6 @@ type topic struct {
 
 	published atomic.Bool // it has had an event; see Set.notePublished
 	watched   atomic.Bool // its log is open; written under audience.mu
-	parked    int32       // guarded by audience.mu: subscribers that need no open log; see reader.park
 	end       departure   // ends the streams when the topic has ended
 
 	audience audience

@@ -90,7 +90,7 @@ func (t *topic) join(client netip.Addr, lastEventID string) (f *following, early
 // openOrClose keeps the log open while a subscriber needs it, and afterwards stops following the upstream.
 // The caller holds audience.mu.
 func (t *topic) openOrClose() {
-	switch needed := t.audience.present > t.parked; {
+	switch needed := t.audience.present > t.audience.parked; {
 	case t.watched.Swap(needed) == needed:
 	case needed:
 		t.set.config.Logs.Open(t.logName())
