@@ -188,3 +188,16 @@ func TestTheBusiestTopicSkipsAtALinksBound(t *testing.T) {
 		t.Errorf("%d bytes are queued: %s", l.lag(), d)
 	}
 }
+
+func TestADetourDoesNotHoldUpTheCarriersTopics(t *testing.T) {
+	l := newLink("b", wire{route: new(route), features: agree.SupportedFeatures()})
+	l.wire.route.toEdge.Store(true)
+	for range 1000 {
+		l.queue(agree.Pass{From: "c", To: "b", Body: make([]byte, 1000)})
+	}
+	l.queue(agree.Entries{Topic: "quiet", Entries: []agree.Entry{{Body: []byte("a goal")}}})
+	first, _ := l.queues.appendFrames(l.pending, fairPart)
+	if at := bytes.Index(first, []byte("a goal")); at < 0 || at > 2*fairPart {
+		t.Errorf("the event is at byte %d of the first write's %d", at, len(first))
+	}
+}

@@ -100,6 +100,9 @@ func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 	case agree.PriorityReport:
 		l.report = appendFrame(l.report[:0], text)
 		return false, false
+	case agree.PriorityProtocol:
+		_, isDetoured := m.(agree.Pass) // all detours are one queue, which cannot skip
+		takesTurns = isDetoured && len(l.pending)+len(text) > fairPart && l.wire.route.isToEdge()
 	case agree.PriorityBackfill:
 		takesTurns = true
 	case agree.PriorityCopy:
