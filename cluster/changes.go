@@ -37,6 +37,7 @@ const (
 	gatherQuiet = time.Second      // changes are logged when there was none for this long
 	maxGather   = 10 * time.Second // or, in a long drain, this long after the first
 	settleTime  = 5 * time.Second  // time that topics may take to get an owner and a standby after the view has changed
+	backlogTime = time.Minute      // and so much more while they take turns
 )
 
 func (c *changes) add(now time.Time, n agree.Notice) {
@@ -134,13 +135,18 @@ func (c *changes) logLacking(now time.Time, n agree.Counts) {
 		c.countAt = c.warnAfter
 	case lack:
 		c.countAt = now.Add(maxGather)
-		if !c.warnedUnsafe {
+		switch {
+		case c.warnedUnsafe:
+		case n.Backlog > 0 && now.Sub(c.warnAfter) < backlogTime: // that is the usual course
+		default:
 			c.warnedUnsafe = true
 			c.log.Warn("topics lack an owner or a standby", "without_owner", n.Lost, "without_standby", n.Unsafe)
 		}
 	case c.warnedUnsafe:
 		c.warnedUnsafe = false
-		c.log.Info("all topics have an owner and a standby again")
+		if n.Alone == 0 {
+			c.log.Info("all topics have an owner and a standby again")
+		}
 	}
 }
 

@@ -99,4 +99,11 @@ func TestChanges(t *testing.T) {
 	counts.Lost, counts.Unsafe = 0, 0
 	pass(time.Minute)
 	want("somebody has", `level=INFO msg="all topics have an owner and a standby again"`)
+
+	counts.Lost, counts.Backlog = 2, 1
+	c.viewChanged(now)
+	pass(backlogTime)
+	want("topics take turns")
+	pass(time.Minute)
+	want("that takes long", `level=WARN msg="topics lack an owner or a standby" without_owner=2 without_standby=0`)
 }

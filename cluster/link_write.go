@@ -106,7 +106,7 @@ func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 	case agree.PriorityBackfill:
 		takesTurns = true
 	case agree.PriorityCopy:
-		takesTurns = len(text) > fairPart && l.isFair()
+		takesTurns = len(l.pending)+len(text) > fairPart && l.isFair()
 	case agree.PriorityEvents:
 		if isSkipping {
 			return false, false

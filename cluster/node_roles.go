@@ -50,15 +50,15 @@ func countHubs(members []Member) (hubs, edges int) {
 
 // costOfFewHubs says what a hub's absence will cost, if that involves an edge; else it is empty.
 func costOfFewHubs(members []Member) string {
-	const advice = "; run three hubs, see docs/operations/regions.md"
+	const advice = "; keep three hubs running, see docs/operations/regions.md"
 	switch hubs, edges := countHubs(members); {
 	case edges == 0:
 		return ""
 	case hubs == 1:
-		return "with one hub, edges are the standbys: each publish waits for an edge, " +
+		return "with one hub in view, edges are the standbys: each publish waits for an edge, " +
 			"and no edge can take over while the hub is away" + advice
 	case hubs == 2:
-		return "with two hubs, edges become the standbys while one is away, also for a restart: " +
+		return "with two hubs in view, edges become the standbys while one of those is away, also for a restart: " +
 			"all topics are copied to them, and each publish waits for an edge" + advice
 	}
 	return ""

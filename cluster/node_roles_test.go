@@ -23,7 +23,7 @@ func TestCostOfFewHubs(t *testing.T) {
 		"he": "with one hub", "haae": "with one hub", "hhee": "with two hubs", "aae": "with two hubs",
 		"hhhe": "", "aaae": "", "hh": "", "a": "", "ee": "",
 	} {
-		if got, _, _ := strings.Cut(costOfFewHubs(membersWithRoles(roles)), ","); got != want {
+		if got, _, _ := strings.Cut(costOfFewHubs(membersWithRoles(roles)), " in view"); got != want {
 			t.Errorf("%s: %q, want %q", roles, got, want)
 		}
 	}
@@ -36,7 +36,7 @@ func TestFewHubsAreLoggedOnce(t *testing.T) {
 		for roles := range strings.FieldsSeq(views) {
 			w.checkHubs(slog.New(slog.NewTextHandler(&text, nil)), membersWithRoles(roles))
 		}
-		if got := strings.Count(text.String(), "run three hubs"); got != want {
+		if got := strings.Count(text.String(), "three hubs"); got != want {
 			t.Errorf("views %s: %d warnings, want %d", views, got, want)
 		}
 	}

@@ -265,6 +265,10 @@ func (r *Relay) onEnlisted(t *topic, from string, m Enlisted) {
 	if r.yieldToOlder(t, m.Lineage, m.Head) {
 		return
 	}
+	if !r.mayCopy(t, m.Lineage, m.Head) {
+		r.dismissStandby(t, r.cfg.Name)
+		return
+	}
 	r.checkBeforeCopy(t, from, m.Lineage)
 	o.synced, o.watch = true, watchState{}
 	delete(t.children, from)

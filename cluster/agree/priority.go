@@ -9,7 +9,7 @@ const (
 	PriorityProtocol Priority = iota
 	// PriorityReport overtakes all queues, and replaces an earlier report that was not sent yet.
 	PriorityReport
-	// PriorityCopy is for a follower's state. Topics take turns.
+	// PriorityCopy is for a follower's state, and a new standby's log. Topics take turns.
 	PriorityCopy
 	// PriorityEvents is for a follower's events. Topics take turns. See also Relay.Skip.
 	PriorityEvents
@@ -20,7 +20,11 @@ const (
 
 // PriorityOf returns a message's priority.
 func PriorityOf(m Message) Priority {
-	switch m.(type) {
+	switch m := m.(type) {
+	case Append:
+		if m.First {
+			return PriorityCopy
+		}
 	case Entries:
 		return PriorityEvents
 	case Begin, StatePart:

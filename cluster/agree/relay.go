@@ -171,7 +171,6 @@ func New(cfg Config) *Relay {
 		transits: map[transit]uint64{},
 		topics:   map[string]*topic{},
 		promises: map[string]keptPromise{},
-		turns:    turns{window: minWindow},
 	}
 	r.key = r.newKey()
 	r.mostReached = r.Reached()

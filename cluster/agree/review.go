@@ -44,7 +44,7 @@ func (r *Relay) reconcileAll() {
 	}
 	slices.SortFunc(first, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
 	r.list.unreviewed = len(r.list.all)
-	r.turns.window = minWindow // the copies may take another path now
+	r.turns.all.size, r.turns.copies.size = minWindow, minWindow // the copies may take another path now
 	for _, t := range first {
 		r.reconcile(t)
 	}

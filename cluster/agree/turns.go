@@ -13,13 +13,16 @@ import (
 // The turns share a window, which works like TCP's. It grows while they end in time and shrinks when
 // they do not, whether a link or a processor is the limit. So the queues stay short, and a long round
 // trip does not slow the repair down.
+//
+// A turn whose standby has the log already says nothing about the path. So whole copies have a window of
+// their own, and a turn that turns out to need one beyond that is given back.
 
 const (
 	minWindow = 64 << 10 // bytes of logs; one topic may exceed it
 	maxWindow = 32 << 20
 	turnCost  = 512 // bytes that count for a turn's messages
 
-	allowedQueue = 100 * time.Millisecond // by which a copy may take longer than the distance explains
+	allowedQueue = 300 * time.Millisecond // by which a copy may take longer than the distance explains
 	turnPatience = 5 * time.Second        // then a turn without progress is given to the next topic
 	turnsPerCall = 256
 )
@@ -28,8 +31,8 @@ const (
 type turns struct {
 	active map[*topic]*turn
 	byAge  linked.List // of *turn, by renewed
-	bytes  int         // of those active
-	window int
+	all    window      // of those active
+	copies window      // of those that copy a whole log
 
 	// queues are served in the order of their names. An entry is outdated unless its topic's waitsIn
 	// names that queue.
@@ -37,8 +40,16 @@ type turns struct {
 	waiting int
 }
 
+// A window limits the bytes of turns.
+type window struct{ used, size int }
+
+func (w *window) hasRoom() bool { return w.used < max(w.size, minWindow) }
+
+func (w *window) resize(by int) { w.size = min(max(w.size, minWindow)+by, maxWindow) }
+
 type turn struct {
 	topic   *topic
+	isCopy  bool // it counts in turns.copies
 	bytes   int
 	began   instant
 	renewed instant // when it began, or when a long message last got on
@@ -100,7 +111,7 @@ func (r *Relay) takeTurn(t *topic) bool {
 }
 
 func (r *Relay) hasRoomForTurn() bool {
-	return r.turns.bytes < r.turns.window && len(r.turns.active) < r.cfg.Moves
+	return r.turns.all.hasRoom() && len(r.turns.active) < r.cfg.Moves
 }
 
 func (r *Relay) beginTurn(t *topic) {
@@ -109,8 +120,28 @@ func (r *Relay) beginTurn(t *topic) {
 	x := &turn{topic: t, bytes: turnCost + t.target().weight(), began: r.now, renewed: r.now}
 	x.place = ts.byAge.PushBack(x)
 	put(&ts.active, t, x)
-	ts.bytes += x.bytes
+	ts.all.used += x.bytes
 	t.hasTurn = true
+}
+
+// mayCopy reports whether the log may go to a standby that has this one. If not, the topic has lost its turn.
+func (r *Relay) mayCopy(t *topic, spans Lineage, head uint64) bool {
+	ts, l := &r.turns, t.target()
+	if !t.hasTurn || ts.active[t].isCopy {
+		return true
+	}
+	shared, _ := common(l.spans, l.head(), spans, head)
+	if shared > l.base+uint64(l.kept()/2) || shared == l.head() {
+		return true
+	}
+	if !ts.copies.hasRoom() && !r.isInUse(t) {
+		ts.all.size = min(ts.all.size, ts.copies.size)
+		ts.end(t)
+		return false
+	}
+	ts.active[t].isCopy = true
+	ts.copies.used += ts.active[t].bytes
+	return true
 }
 
 // renewTurn notes that the topic's turn, if it has one, is making progress.
@@ -131,9 +162,9 @@ func (r *Relay) finishTurn(t *topic) {
 	x := ts.active[t]
 	switch {
 	case r.wasLate(x):
-		ts.shrink(x)
+		ts.resize(x, -x.bytes/2)
 	case ts.waiting > 0 && r.now.After(x.began):
-		ts.window = min(ts.window+x.bytes/2, maxWindow)
+		ts.resize(x, x.bytes/2)
 	}
 	ts.end(t)
 }
@@ -188,14 +219,20 @@ func (r *Relay) giveTurns() {
 		if r.now.Sub(x.renewed) < turnPatience {
 			return
 		}
-		ts.shrink(x)
+		ts.resize(x, -x.bytes)
 		ts.end(x.topic)
 	}
 }
 
 func (ts *turns) oldest() *turn { return ts.byAge.Front().Value.(*turn) }
 
-func (ts *turns) shrink(x *turn) { ts.window = max(ts.window-x.bytes, minWindow) }
+// resize changes the windows in which a turn counts.
+func (ts *turns) resize(x *turn, by int) {
+	ts.all.resize(by)
+	if x.isCopy {
+		ts.copies.resize(by)
+	}
+}
 
 // end ends the topic's turn, if it has one.
 func (ts *turns) end(t *topic) {
@@ -204,7 +241,10 @@ func (ts *turns) end(t *topic) {
 	}
 	x := ts.active[t]
 	ts.byAge.Remove(x.place)
-	ts.bytes -= x.bytes
+	ts.all.used -= x.bytes
+	if x.isCopy {
+		ts.copies.used -= x.bytes
+	}
 	delete(ts.active, t)
 	t.hasTurn = false
 }

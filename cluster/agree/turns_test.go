@@ -147,7 +147,39 @@ func TestDroppedTopicsLeaveListAndQueue(t *testing.T) {
 	for _, topic := range r.sorted() {
 		r.drop(topic)
 	}
-	if left := len(r.list.all) + r.list.unreviewed + r.turns.waiting + r.turns.bytes + r.turns.byAge.Len(); left != 0 {
+	if left := len(r.list.all) + r.list.unreviewed + r.turns.waiting + r.turns.all.used + r.turns.copies.used + r.turns.byAge.Len(); left != 0 {
 		t.Errorf("left: %+v, %+v", r.list, r.turns)
 	}
+}
+
+// The second copy is what survives the next failure, so the repair must not leave the path idle.
+func TestRepairFillsANarrowPath(t *testing.T) {
+	const topics, size, rate = 1500, 16_000, 500_000
+	w := newCrowdedWorld(t, membersOf("abc"))
+	w.fill(topics, size)
+	w.setPaths("c", 45*time.Millisecond, rate)
+	w.kill("a")
+	const eachWay = topics / 3 * size
+	if took, least := w.awaitCopies(topics), eachWay/rate*time.Second; took > least*13/10 {
+		t.Errorf("the repair took %v, and the path needs %v", took, least)
+	}
+}
+
+// The edge has stood by before, and still has many logs. Their turns say nothing about its path.
+func TestTurnsWithoutACopyCauseNoBurstOfCopies(t *testing.T) {
+	const topics, held = 1500, 1000
+	w := newCrowdedWorld(t, []Member{{Name: "a", Role: Hub, State: Ready}, {Name: "b", Role: Hub, State: Ready}, {Name: "e", Role: Edge, State: Ready}})
+	w.fill(topics, 4000)
+	for i := range held {
+		w.relays["e"].Open(w.now, fmt.Sprint("t", i), false)
+	}
+	w.pass(time.Second)
+	w.setPaths("e", 70*time.Millisecond, 250_000)
+	w.announce("b", Draining)
+	for i := 0; i == 0 || w.backlog() > 0; i++ {
+		if took := w.publish("a", "t0"); took > 2*time.Second {
+			t.Fatalf("a publish took %v", took)
+		}
+	}
+	w.awaitCopies(topics)
 }

@@ -3,6 +3,7 @@ package agree
 import (
 	"fmt"
 	"slices"
+	"sort"
 	"testing"
 	"time"
 )
@@ -22,16 +23,40 @@ type crowdedWorld struct {
 	deferred        map[[2]string]bool // relay, topic
 }
 
-// A crowdedPath carries messages in order.
+// A crowdedPath carries messages in order. With a rate it is like a far link: other topics' messages overtake a copy.
 type crowdedPath struct {
 	delay time.Duration
 	rate  int // bytes a second; 0: no limit
 	free  time.Time
-	queue []timedMessage
+	queue []timedMessage // by arrival
+}
+
+func (p *crowdedPath) send(now time.Time, m Message) {
+	x := timedMessage{arrives: now.Add(p.delay), topic: m.About(), text: AppendMessage(nil, m)}
+	if p.rate == 0 {
+		p.queue = append(p.queue, x)
+		return
+	}
+	const inKernel = 64 << 10 // bytes that nothing overtakes
+	timeFor := func(bytes int) time.Duration { return time.Duration(bytes) * time.Second / time.Duration(p.rate) }
+	backlog := max(p.free.Sub(now), 0)
+	p.free = now.Add(backlog + timeFor(len(x.text)))
+	if PriorityOf(m) == PriorityProtocol {
+		backlog = min(backlog, timeFor(inKernel))
+	}
+	x.arrives = x.arrives.Add(backlog + timeFor(len(x.text)))
+	for _, before := range p.queue {
+		if before.topic == x.topic && before.arrives.After(x.arrives) {
+			x.arrives = before.arrives
+		}
+	}
+	at := sort.Search(len(p.queue), func(i int) bool { return p.queue[i].arrives.After(x.arrives) })
+	p.queue = slices.Insert(p.queue, at, x)
 }
 
 type timedMessage struct {
 	arrives time.Time
+	topic   string
 	text    []byte
 }
 
@@ -116,14 +141,7 @@ func (w *crowdedWorld) carryOut(name string) {
 		}
 	}
 	for _, m := range out.Messages {
-		p, text := w.path(name, m.To), AppendMessage(nil, m.Message)
-		if p.free.Before(w.now) {
-			p.free = w.now
-		}
-		if p.rate > 0 {
-			p.free = p.free.Add(time.Duration(len(text)) * time.Second / time.Duration(p.rate))
-		}
-		p.queue = append(p.queue, timedMessage{p.free.Add(p.delay), text})
+		w.path(name, m.To).send(w.now, m.Message)
 	}
 }
 

@@ -77,7 +77,7 @@ func (c Cluster) amongIdle(ctx context.Context, idle int, table io.Writer) error
 		if err != nil {
 			return fmt.Errorf("%s: %w", rowOf(f), err)
 		}
-		fmt.Fprintf(table, "%s\tpause %v, two copies again after %v\t<= %v\t%s\n", rowOf(f),
+		fmt.Fprintf(table, "%s\tpause %v, two copies again after %v\tpause <= %v\t%s\n", rowOf(f),
 			pause.Round(10*time.Millisecond), repair.Round(100*time.Millisecond), pauseLimit, mark(pause <= pauseLimit))
 	}
 	return nil

@@ -112,7 +112,7 @@ func (m *membership) leave(ctx context.Context) {
 	select {
 	case err := <-done:
 		if err != nil && !errors.Is(err, cluster.ErrClosed) {
-			m.Log.Warn("drain timed out: the other relays take over the topics that are left", "error", err)
+			m.Log.Warn("drain timed out: the other relays take over the topics that are left, if they have a copy", "error", err)
 		}
 	case <-m.ended: // Run has failed
 		cancel()
