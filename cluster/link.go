@@ -105,6 +105,7 @@ type link struct {
 	lastTaken      atomic.Int64  // age when the peer last accepted a write, or when there was nothing to write
 	delay          atomic.Int64  // round trip of a ping, nanoseconds
 	shortest       atomic.Int64  // the least delay so far
+	distance       recentLeast   // of delay
 	measured       atomic.Bool   // delay is set
 	near           atomic.Bool   // a round trip has taken less than farDelay
 	ahead          atomic.Int64  // the peer's clock minus this one's, nanoseconds, less the time that the ping took
@@ -281,6 +282,7 @@ func (l *link) handlePing(clock int64) {
 		if !l.measured.Load() || delay < l.shortest.Load() {
 			l.shortest.Store(delay)
 		}
+		l.distance.add(time.Duration(delay))
 		l.proof.noteAnswer(time.Duration(l.age()), time.Duration(delay))
 		l.measured.Store(true)
 		l.echoed.Store(-clock)

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -90,12 +92,25 @@ func (ls *Links) delay(name string) time.Duration {
 	return max(time.Duration(p.link.delay.Load()), 0)
 }
 
-// shortestTrip returns the least round-trip time that the link to a relay has had; 0 if none was measured.
+// recentLeast is the least of the last round trips, about half a minute's. Older ones may have taken
+// another route. Only the link's reader adds to it.
+type recentLeast struct {
+	last  []time.Duration
+	least atomic.Int64
+}
+
+func (r *recentLeast) add(trip time.Duration) {
+	const kept = 10
+	r.last = append(r.last[max(0, len(r.last)-kept+1):], max(trip, 0))
+	r.least.Store(int64(slices.Min(r.last)))
+}
+
+// shortestTrip returns the least round-trip time that the link to a relay has had lately; 0 if none was measured.
 func (ls *Links) shortestTrip(name string) time.Duration {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if p := ls.peers[name]; p != nil && p.link != nil {
-		return max(time.Duration(p.link.shortest.Load()), 0)
+		return time.Duration(p.link.distance.least.Load())
 	}
 	return 0
 }

@@ -201,3 +201,16 @@ func TestADetourDoesNotHoldUpTheCarriersTopics(t *testing.T) {
 		t.Errorf("the event is at byte %d of the first write's %d", at, len(first))
 	}
 }
+
+func TestDistanceFollowsANewRouteButNoBacklog(t *testing.T) {
+	var r recentLeast
+	r.add(time.Millisecond)
+	for range 9 {
+		r.add(90 * time.Millisecond)
+	}
+	before := time.Duration(r.least.Load())
+	r.add(time.Second)
+	if after := time.Duration(r.least.Load()); before != time.Millisecond || after != 90*time.Millisecond {
+		t.Errorf("the distance is %v, and then %v", before, after)
+	}
+}

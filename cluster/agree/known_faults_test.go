@@ -154,3 +154,30 @@ func TestKnownFaultViewerResumesAtAnIDThatWasReusedAfterItsEviction(t *testing.T
 	}
 	s.want("the events of a viewer who has seen only the first", s.resume("b", "1"), "last#6")
 }
+
+// "During and after a partition": "A topic's owner dies during the merge".
+func TestKnownFaultRestatementDiesWithTheOwner(t *testing.T) {
+	s := newScenario(t, "abc", roomyRing)
+	pull := func(at, text string) {
+		e := scripted(text)
+		e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
+		s.commit(at, e)
+	}
+	s.publish("c", "first")
+	s.split("ab", "c")
+	s.publish("a", "k=old")
+	pull("a", "k=new#1")
+	pull("c", "k=new#1") // the viewer reads up to here
+	place := s.head("c")
+
+	// The relay c finds all its events in a's log, and so does not wait for the answer to its offer.
+	s.loses = func(m Message) bool { _, isOffer := m.(Offer); return isOffer }
+	s.split("abc")
+	s.want("the viewer's events", s.resume("c", place), "k=old")
+	place = s.head("c")
+	s.split("bc")
+	s.loses = nil
+	s.pass(time.Minute)
+	s.want("its events after the owner's death", s.resume("c", place), "")
+	s.wantState("k=new")
+}
