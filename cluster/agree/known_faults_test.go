@@ -170,14 +170,17 @@ func TestKnownFaultRestatementDiesWithTheOwner(t *testing.T) {
 	pull("c", "k=new#1") // the viewer reads up to here
 	place := s.head("c")
 
-	// The relay c finds all its events in a's log, and so does not wait for the answer to its offer.
-	s.loses = func(m Message) bool { _, isOffer := m.(Offer); return isOffer }
-	s.split("abc")
+	// The relay c learns where its event stands before the restated value is committed.
+	s.loses = func(m Message) bool { _, isAppend := m.(Append); return isAppend }
+	s.connect("abc")
+	for s.log("c").visible < 3 && s.now.Sub(epochStart) < time.Hour {
+		s.pass(10 * time.Millisecond)
+	}
 	s.want("the viewer's events", s.resume("c", place), "k=old")
 	place = s.head("c")
 	s.split("bc")
 	s.loses = nil
 	s.pass(time.Minute)
 	s.want("its events after the owner's death", s.resume("c", place), "")
-	s.wantState("k=new")
+	s.want("the events at c", s.tailOf("c", 0), "first k=old k=new#1")
 }

@@ -22,7 +22,7 @@ const (
 	maxWindow = 32 << 20
 	turnCost  = 512 // bytes that count for a turn's messages
 
-	allowedQueue = 300 * time.Millisecond // by which a copy may take longer than the distance explains
+	allowedQueue = 400 * time.Millisecond // by which a copy may take longer than the distance explains
 	turnPatience = 5 * time.Second        // then a turn without progress is given to the next topic
 	turnsPerCall = 256
 )
