@@ -89,6 +89,5 @@ func TestLatePulsesChangeNoUpstream(t *testing.T) {
 			t.Errorf("the upstreams got %d and %d requests; want several at one of them", a, b)
 		}
 		o.stop()
-		time.Sleep(time.Minute) // for the delayed writes
 	})
 }

@@ -193,6 +193,7 @@ type pipeWriter struct {
 	delay   time.Duration
 	rate    int
 	sent    *atomic.Int64
+	gone    <-chan struct{} // ends a delayed write, which would outlast its test
 }
 
 func (w pipeWriter) Header() http.Header              { return w.header }
@@ -202,9 +203,16 @@ func (w pipeWriter) SetWriteDeadline(time.Time) error { return nil }
 
 func (w pipeWriter) Write(p []byte) (int, error) {
 	w.Flush()
-	time.Sleep(w.delay)
+	wait := w.delay
 	if w.rate > 0 {
-		time.Sleep(time.Duration(len(p)) * time.Second / time.Duration(w.rate))
+		wait += time.Duration(len(p)) * time.Second / time.Duration(w.rate)
+	}
+	if wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-w.gone:
+			return 0, io.ErrClosedPipe
+		}
 	}
 	w.sent.Add(int64(len(p)))
 	return w.PipeWriter.Write(p)
@@ -224,7 +232,7 @@ func (s *site) RoundTrip(req *http.Request) (*http.Response, error) {
 	response, once, header := make(chan *http.Response, 1), sync.Once{}, http.Header{}
 	w := pipeWriter{pipe, header, func(status int) {
 		once.Do(func() { response <- &http.Response{StatusCode: status, Header: header.Clone(), Body: body} })
-	}, delay, rate, &s.sent}
+	}, delay, rate, &s.sent, ctx.Done()}
 	served := httptest.NewRequestWithContext(ctx, req.Method, req.URL.RequestURI(), nil)
 	served.Header = req.Header
 	go func() {
