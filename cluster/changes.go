@@ -37,7 +37,7 @@ const (
 	gatherQuiet = time.Second      // changes are logged when there was none for this long
 	maxGather   = 10 * time.Second // or, in a long drain, this long after the first
 	settleTime  = 5 * time.Second  // time that topics may take to get an owner and a standby after the view has changed
-	backlogTime = time.Minute      // and so much more while they take turns
+	backlogTime = time.Minute      // additional time while there is a backlog
 )
 
 func (c *changes) add(now time.Time, n agree.Notice) {
@@ -135,10 +135,8 @@ func (c *changes) logLacking(now time.Time, n agree.Counts) {
 		c.countAt = c.warnAfter
 	case lack:
 		c.countAt = now.Add(maxGather)
-		switch {
-		case c.warnedUnsafe:
-		case n.Backlog > 0 && now.Sub(c.warnAfter) < backlogTime: // that is the usual course
-		default:
+		isUsualBacklog := n.Backlog > 0 && now.Sub(c.warnAfter) < backlogTime
+		if !c.warnedUnsafe && !isUsualBacklog {
 			c.warnedUnsafe = true
 			c.log.Warn("topics lack an owner or a standby", "without_owner", n.Lost, "without_standby", n.Unsafe)
 		}

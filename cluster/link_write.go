@@ -95,23 +95,23 @@ func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 	case agree.Begin:
 		l.queues.drop(lane{own.topic, true}, agree.PriorityBackfill)
 	}
-	takesTurns := false
+	takesTurns, exceedsTurn := false, len(l.pending)+len(text) > fairPart
 	switch priority {
 	case agree.PriorityReport:
 		l.report = appendFrame(l.report[:0], text)
 		return false, false
 	case agree.PriorityProtocol:
 		_, isDetoured := m.(agree.Pass) // all detours are one queue, which cannot skip
-		takesTurns = isDetoured && len(l.pending)+len(text) > fairPart && l.wire.route.isToEdge()
+		takesTurns = isDetoured && exceedsTurn && l.wire.route.isToEdge()
 	case agree.PriorityBackfill:
 		takesTurns = true
 	case agree.PriorityCopy:
-		takesTurns = len(l.pending)+len(text) > fairPart && l.isFair()
+		takesTurns = exceedsTurn && l.isFair()
 	case agree.PriorityEvents:
 		if isSkipping {
 			return false, false
 		}
-		takesTurns = len(l.pending)+len(text) > fairPart && l.isFair()
+		takesTurns = exceedsTurn && l.isFair()
 	}
 	if !takesTurns && len(text) <= maxFrame && !l.queues.has(own) {
 		l.pending = appendFrame(l.pending, text)

@@ -250,7 +250,10 @@ func isEmpty(state State) bool {
 func hasHarmlessGap(state State) bool {
 	for e := range state.Log {
 		var gap ringbuf.Gap
-		if e.Type == sse.TypeGap && json.Unmarshal(e.Data, &gap) == nil && gap.Key != nil && *gap.Key == "" {
+		if e.Type != sse.TypeGap || json.Unmarshal(e.Data, &gap) != nil {
+			continue
+		}
+		if gap.Key != nil && *gap.Key == "" {
 			return true
 		}
 	}
@@ -328,7 +331,8 @@ func (p *pull) followRepair(ctx context.Context) (time.Time, error) {
 func (p *pull) precedesResponse() bool {
 	next, hasNext := p.queue.Peek()
 	needsValues := p.bases.merging || p.source.passesChanges()
-	return hasNext && next.err == nil && !next.arrived.After(p.repair.response.arrived) && !needsValues
+	hasEarlier := hasNext && next.err == nil && !next.arrived.After(p.repair.response.arrived)
+	return hasEarlier && !needsValues
 }
 
 // markLost follows a gap that has outdated no value with an ordinary one.
@@ -393,10 +397,11 @@ func (s *streamedKeys) of(topic string) *streamedTopic {
 
 // noteStreamed is called with each event of the stream that is committed or withheld.
 func (r *repair) noteStreamed(topic string, e *sse.Event, isWithheld bool) {
-	if r != nil && !r.isApplying && !r.isResending {
-		r.last.noteStreamed(topic, e)
+	if r == nil || r.isApplying || r.isResending {
+		return
 	}
-	if !r.isPending() || r.isApplying || r.isResending || !r.lost.has(topic) {
+	r.last.noteStreamed(topic, e)
+	if !r.isPending() || !r.lost.has(topic) {
 		return
 	}
 	if r.streamed.count >= maxOwnKeys { // a response that is newer than all of them will do
@@ -429,7 +434,11 @@ func (p *pull) noteWithheld(ctx context.Context, topic string, patch *sse.Event)
 // noteIncrement is called before an event is published that may be only a part of its key's value. If it cannot wait
 // for the response, that will not mend the rest.
 func (p *pull) noteIncrement(ctx context.Context, e *sse.Event) error {
-	if p.repair.holdsPlace() && p.source.passesChanges() && !p.restating && e.Key != "" && !e.Remove {
+	if !p.repair.holdsPlace() || p.restating {
+		return nil
+	}
+	setsKey := e.Key != "" && !e.Remove
+	if p.source.passesChanges() && setsKey {
 		return p.markLost(ctx)
 	}
 	return nil
@@ -447,9 +456,13 @@ func (r *repair) yieldToResponse() (done func()) {
 
 // noteSnapshots is called with the outputs of a message that has a snapshot.
 func (p *pull) noteSnapshots(outputs []Output) {
+	r := p.repair
+	if !r.isPending() || r.isResending {
+		return
+	}
 	for i := range outputs {
 		topic := p.address(&outputs[i].Event)
-		if r := p.repair; r.isPending() && !r.isResending && outputs[i].Kind == OutputSnapshot && r.lost.has(topic) {
+		if outputs[i].Kind == OutputSnapshot && r.lost.has(topic) {
 			r.streamed.of(topic).isRestated = true
 		}
 	}

@@ -63,13 +63,16 @@ func (t *topic) safe() bool {
 	return t.empty() || o.alone || o.synced && o.acked >= o.copyMark
 }
 
-// awaitsEnlist reports whether no relay has been asked to stand by, on a connection that still stands.
+// awaitsEnlist reports whether the owner has no standby, or must ask it again on a new connection.
 func (o *ownerState) awaitsEnlist() bool { return o.standby == "" || o.mustEnlist }
 
-// mayBeReplaced reports whether this is an owner that has lost its standby, and has not asked since
-// whether it still is the owner.
+// mayBeReplaced reports whether this owner has lost its standby, and has not asked for one since. It would
+// not know if another relay had taken over.
 func (t *topic) mayBeReplaced() bool {
-	return t.role == owner && !t.own.backed && t.own.awaitsEnlist() && !t.safe()
+	if t.role != owner || t.safe() {
+		return false
+	}
+	return !t.own.backed && t.own.awaitsEnlist()
 }
 
 // await sends a message once everything that was appended so far is committed. For that the standby must also confirm that this relay

@@ -71,7 +71,7 @@ type Counts struct {
 // waiting returns how many topics lack an owner or a standby, and will soon have both.
 func (c Counts) waiting() int { return c.Unsafe + c.Lost }
 
-// countUnsafe is Counts.waiting, or the number of topics of which that is not known yet.
+// countUnsafe is like Counts.waiting, but at least the number of topics that are not reviewed yet.
 func (r *Relay) countUnsafe() int { return max(r.Count().waiting(), r.list.unreviewed) }
 
 // KeysRemembered returns how many publishers' keys are remembered for topics that are owned here; see Config.Keys.

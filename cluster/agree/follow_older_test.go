@@ -79,16 +79,21 @@ func TestOnlyAnEdgeGetsTheStateFirst(t *testing.T) {
 	s.want("the log of a relay that may own the topic", s.kept("c"), "k=1 k=2 k=3 k=4 k=5 k=6")
 }
 
+// skipAt publishes events that the link to an edge drops, so that the edge skips.
+func (s *scenario) skipAt(edge, events string) {
+	s.loses = func(m Message) bool { return PriorityOf(m) == PriorityEvents }
+	s.publish("a", events)
+	s.loses = nil
+	parent := s.relays[edge].topics[s.topic].up.parent
+	s.relays[parent].Skip(s.clock(parent), edge, s.topic)
+	s.deliver()
+}
+
 func TestAnEdgeSkipsToTheState(t *testing.T) {
 	s := newEdgeScenario(t, "ab", "e")
 	s.open("e")
 	before := s.head("e")
-	s.loses = func(m Message) bool { return PriorityOf(m) == PriorityEvents }
-	s.publish("a", "k=7 j=1")
-	s.loses = nil
-	parent := s.relays["e"].topics[s.topic].up.parent
-	s.relays[parent].Skip(s.clock(parent), "e", s.topic)
-	s.deliver()
+	s.skipAt("e", "k=7 j=1")
 	s.publish("a", "j=2")
 	s.want("a resume from before", s.resume("e", before), "GAP j=2")
 	s.wantState("j=2 k=7")
@@ -107,12 +112,7 @@ func TestNoBackfillUnlessItIsHeeded(t *testing.T) {
 		}
 	}
 	s.open("e")
-	s.loses = func(m Message) bool { return PriorityOf(m) == PriorityEvents }
-	s.publish("a", "k=7 j=1")
-	s.loses = nil
-	parent := s.relays["e"].topics[s.topic].up.parent
-	s.relays[parent].Skip(s.clock(parent), "e", s.topic)
-	s.deliver()
+	s.skipAt("e", "k=7 j=1")
 	s.split("a", "be")
 	s.want("the edge's role", s.relays["e"].topics[s.topic].role.String(), standby.String())
 	s.wantState("j=1 k=7")

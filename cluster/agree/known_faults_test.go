@@ -14,23 +14,27 @@ import (
 
 var roomyRing = ringbuf.Rule{Limits: Limits{Events: 100, Keys: 100}}
 
-// "Events that come twice, or not at all": "Ambiguous id", for a viewer from a third side.
-func TestKnownFaultViewerFromAThirdSideMissesAnEventBehindItsGap(t *testing.T) {
-	s := newScenario(t, "abc", roomyRing)
-	pull := func(at, text string) {
+// pullNamed commits events of a feed with ids, separated by blanks.
+func (s *scenario) pullNamed(at, events string) {
+	for text := range strings.FieldsSeq(events) {
 		e := scripted(text)
 		e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
 		s.commit(at, e)
 	}
+}
+
+// "Events that come twice, or not at all": "Ambiguous id", for a viewer from a third side.
+func TestKnownFaultViewerFromAThirdSideMissesAnEventBehindItsGap(t *testing.T) {
+	s := newScenario(t, "abc", roomyRing)
 	s.publish("b", "first")
 	s.publish("c", "second")
 	s.split("ac", "b")
 	s.publish("a", "missed")
 	s.split("a", "b", "c")
-	pull("b", "fed#1")
+	s.pullNamed("b", "fed#1")
 	s.publish("a", "other")
-	pull("a", "fed#1")
-	pull("c", "fed#1")
+	s.pullNamed("a", "fed#1")
+	s.pullNamed("c", "fed#1")
 	s.split("ac", "b")
 
 	// The viewer has read up to id 1 at b. The relay c replays only from where it parted from a.
@@ -105,16 +109,11 @@ func TestKnownFaultViewerFromADeadSideMissesAnExpiry(t *testing.T) {
 	rule := roomyRing
 	rule.KeyTTL = time.Minute
 	s := newScenario(t, "abc", rule)
-	pull := func(at, text string) {
-		e := scripted(text)
-		e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
-		s.commit(at, e)
-	}
 	s.publish("c", "k=old")
 	s.split("ac", "b")
-	pull("a", "fed#1")
+	s.pullNamed("a", "fed#1")
 	s.pass(rule.KeyTTL + time.Second)
-	pull("b", "fed#1")
+	s.pullNamed("b", "fed#1")
 	s.want("the events at b", s.tailOf("b", 0), "k=old -k=old fed#1")
 
 	// The viewer has read up to id 1 on the other side, of which b never hears again.
@@ -124,22 +123,15 @@ func TestKnownFaultViewerFromADeadSideMissesAnExpiry(t *testing.T) {
 // "Events that come twice, or not at all": "It stays away until its side of a partition has evicted its last event".
 func TestKnownFaultViewerWhoseLastEventWasEvictedMissesTheOtherSide(t *testing.T) {
 	s := newScenario(t, "abc", ringbuf.Rule{Limits: Limits{Events: 4, Keys: 100}})
-	pull := func(at, events string) {
-		for text := range strings.FieldsSeq(events) {
-			e := scripted(text)
-			e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
-			s.commit(at, e)
-		}
-	}
 	s.publish("c", "first")
 	s.split("ab", "c")
 	s.publish("a", "missed")
-	pull("c", "fed#1") // the viewer reads up to here, and leaves
-	pull("c", "fed#2 fed#3 fed#4 fed#5")
+	s.pullNamed("c", "fed#1") // the viewer reads up to here, and leaves
+	s.pullNamed("c", "fed#2 fed#3 fed#4 fed#5")
 	s.split("abc")
 
 	// The merge has not brought id 1, so a takes it for new when its feed gets that far.
-	pull("a", "fed#1")
+	s.pullNamed("a", "fed#1")
 	s.publish("a", "last")
 	s.want("the viewer's events at a", s.resume("a", "1"), "last")
 }
@@ -147,27 +139,18 @@ func TestKnownFaultViewerWhoseLastEventWasEvictedMissesTheOtherSide(t *testing.T
 // "Events that come twice, or not at all": "The source reuses its id after the topic's owner has evicted it".
 func TestKnownFaultViewerResumesAtAnIDThatWasReusedAfterItsEviction(t *testing.T) {
 	s := newScenario(t, "ab", ringbuf.Rule{Limits: Limits{Events: 4, Keys: 100}})
-	for text := range strings.FieldsSeq("seen#1 missed#2 missed#3 missed#4 missed#5 other#1 last#6") {
-		e := scripted(text)
-		e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
-		s.commit("a", e)
-	}
+	s.pullNamed("a", "seen#1 missed#2 missed#3 missed#4 missed#5 other#1 last#6")
 	s.want("the events of a viewer who has seen only the first", s.resume("b", "1"), "last#6")
 }
 
 // "During and after a partition": "A topic's owner dies during the merge".
 func TestKnownFaultRestatementDiesWithTheOwner(t *testing.T) {
 	s := newScenario(t, "abc", roomyRing)
-	pull := func(at, text string) {
-		e := scripted(text)
-		e.Feed = FeedMark{Name: theFeed, Epoch: 1, Pull: 1, Named: true}
-		s.commit(at, e)
-	}
 	s.publish("c", "first")
 	s.split("ab", "c")
 	s.publish("a", "k=old")
-	pull("a", "k=new#1")
-	pull("c", "k=new#1") // the viewer reads up to here
+	s.pullNamed("a", "k=new#1")
+	s.pullNamed("c", "k=new#1") // the viewer reads up to here
 	place := s.head("c")
 
 	// The relay c learns where its event stands before the restated value is committed.

@@ -73,9 +73,12 @@ func (r *Relay) lagFrom(p *peer) time.Duration {
 	return r.linkLag(p.via) + carrier.lag.relays[p.Name] + carrier.lag.ofTopic("")
 }
 
+// sender returns the relay from which a follower or the standby expects the topic's events.
+func (t *topic) sender() string { return cmp.Or(t.standby.owner, t.up.parent) }
+
 // lagOf returns a topic's lag at a follower or the standby, which may have been replaced; else 0.
 func (r *Relay) lagOf(t *topic) time.Duration {
-	p := r.peers[cmp.Or(t.standby.owner, t.up.parent)]
+	p := r.peers[t.sender()]
 	if p == nil {
 		return 0
 	}
@@ -153,7 +156,7 @@ func (r *Relay) inheritedLags() map[string]map[string]time.Duration {
 	for parent, p := range r.peers {
 		for name, lag := range p.lag.topics {
 			t := r.topics[name]
-			if t == nil || cmp.Or(t.standby.owner, t.up.parent) != parent {
+			if t == nil || t.sender() != parent {
 				continue
 			}
 			for _, child := range r.mayFollow(t) {

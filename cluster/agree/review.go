@@ -56,7 +56,8 @@ func (r *Relay) reconcileAll() {
 func (r *Relay) needsReviewNow(t *topic) bool {
 	commitsAlone := t.own != nil && t.own.alone
 	isUnderWay := t.hasTurn || t.role == candidate
-	return commitsAlone || isUnderWay || len(t.children) > 0 || r.isInUse(t)
+	isAwaited := len(t.children) > 0 || r.isInUse(t)
+	return commitsAlone || isUnderWay || isAwaited
 }
 
 // reviewSome takes the next step of the review.

@@ -14,15 +14,15 @@ import (
 // they do not, whether a link or a processor is the limit. So the queues stay short, and a long round
 // trip does not slow the repair down.
 //
-// A turn whose standby has the log already says nothing about the path. So whole copies have a window of
-// their own, and a turn that turns out to need one beyond that is given back.
+// If the standby has the log already, a turn says nothing about the path's bandwidth. So copies of whole logs
+// have a second window. A topic that needs such a copy while that window is full goes back into the queue.
 
 const (
 	minWindow = 64 << 10 // bytes of logs; one topic may exceed it
 	maxWindow = 32 << 20
 	turnCost  = 512 // bytes that count for a turn's messages
 
-	allowedQueue = 400 * time.Millisecond // by which a copy may take longer than the distance explains
+	allowedQueue = 400 * time.Millisecond // queueing delay up to which a copy counts as in time
 	turnPatience = 5 * time.Second        // then a turn without progress is given to the next topic
 	turnsPerCall = 256
 )
@@ -52,7 +52,7 @@ type turn struct {
 	isCopy  bool // it counts in turns.copies
 	bytes   int
 	began   instant
-	renewed instant // when it began, or when a long message last got on
+	renewed instant // when it began, or when a long message last made progress
 	place   *linked.Element
 }
 
@@ -62,7 +62,7 @@ func (r *Relay) SetDistance(f func(peer string) time.Duration) { r.shortestTrip 
 // isInUse reports whether a subscriber, a feed, a publisher or another relay is waiting for the topic here.
 // Followers do not count, since a relay goes on following for a while after it has stood by.
 func (r *Relay) isInUse(t *topic) bool {
-	if o := t.own; o != nil && (o.forceAppend || len(o.pending) > 0 || !t.atRest()) {
+	if t.own != nil && t.awaitsCommit() {
 		return true
 	}
 	isHeld := t.open || t.pinned || t.want != nil
@@ -70,7 +70,12 @@ func (r *Relay) isInUse(t *topic) bool {
 	return isHeld || requests > 0 || r.owesAnswers(t)
 }
 
-// lacksCopy reports whether this relay is yet to see that the topic has an owner and a second copy.
+// awaitsCommit reports whether an owner has something that its standby must acknowledge.
+func (t *topic) awaitsCommit() bool {
+	return t.own.forceAppend || len(t.own.pending) > 0 || !t.atRest()
+}
+
+// lacksCopy reports whether the topic lacks an owner or a second copy, as far as this relay knows.
 func (r *Relay) lacksCopy(t *topic) bool {
 	switch t.role {
 	case owner:
@@ -124,14 +129,16 @@ func (r *Relay) beginTurn(t *topic) {
 	t.hasTurn = true
 }
 
-// mayCopy reports whether the log may go to a standby that has this one. If not, the topic has lost its turn.
+// mayCopy reports whether the log may be sent now to a standby whose own log ends at head. If not, it ends the
+// topic's turn.
 func (r *Relay) mayCopy(t *topic, spans Lineage, head uint64) bool {
 	ts, l := &r.turns, t.target()
 	if !t.hasTurn || ts.active[t].isCopy {
 		return true
 	}
 	shared, _ := common(l.spans, l.head(), spans, head)
-	if shared > l.base+uint64(l.kept()/2) || shared == l.head() {
+	hasMost := shared > l.base+uint64(l.kept()/2) || shared == l.head()
+	if hasMost {
 		return true
 	}
 	if !ts.copies.hasRoom() && !r.isInUse(t) {

@@ -188,38 +188,14 @@ var allFaults = []fault{
 		return []string{mirror.URL("admin")}
 	}},
 	{"freshet-behind", []string{"FreshetRelayBehind"}, func(s *scene) []string {
-		target, _ := url.Parse(s.relay().URL("plain"))
-		forward := httputil.NewSingleHostReverseProxy(target)
-		forward.ErrorLog = log.New(io.Discard, "", 0)
-		forward.ModifyResponse = func(res *http.Response) error {
-			if res.Request.URL.Path == "/events/late" {
-				res.Body = &stallingBody{res.Body, res.Request.Context(), time.Now().Add(4 * time.Second)}
-			}
-			return nil
-		}
-		proxy := httptest.NewServer(forward)
-		s.t.Cleanup(func() { proxy.CloseClientConnections(); proxy.Close() })
-		mirror := stage.Relay(s.t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "mirror.of="+proxy.URL)
-		s.view(mirror, "late", "")
-		return []string{mirror.URL("admin")}
+		return s.lateMirror(s.relay(), func(res *http.Response) {
+			res.Body = &stallingBody{res.Body, res.Request.Context(), time.Now().Add(4 * time.Second)}
+		})
 	}},
 	{"freshet-distant", []string{"FreshetDeliveriesLate"}, func(s *scene) []string {
 		upstream := s.relay()
 		s.every(100*time.Millisecond, func() { s.publish(upstream, "late") })
-		target, _ := url.Parse(upstream.URL("plain"))
-		forward := httputil.NewSingleHostReverseProxy(target)
-		forward.ErrorLog = log.New(io.Discard, "", 0)
-		forward.ModifyResponse = func(res *http.Response) error {
-			if res.Request.URL.Path == "/events/late" {
-				res.Body = delayed(res.Body, 7*time.Second)
-			}
-			return nil
-		}
-		proxy := httptest.NewServer(forward)
-		s.t.Cleanup(func() { proxy.CloseClientConnections(); proxy.Close() })
-		mirror := stage.Relay(s.t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "mirror.of="+proxy.URL)
-		s.view(mirror, "late", "")
-		return []string{mirror.URL("admin")}
+		return s.lateMirror(upstream, func(res *http.Response) { res.Body = delayed(res.Body, 7*time.Second) })
 	}},
 	{"freshet-flooded", []string{"FreshetFeedBehind"}, func(s *scene) []string {
 		flood := strings.Repeat("data: x\n\n", 10_000)
@@ -367,6 +343,26 @@ func (s *scene) member(name, join string, flags ...string) *child.Process {
 		flags = append(flags, "-set", "cluster.join="+join)
 	}
 	return s.relay(flags...)
+}
+
+// lateMirror starts a mirror with a viewer of the topic "late", whose stream from the upstream slowDown
+// changes. It returns the target to scrape.
+func (s *scene) lateMirror(upstream *child.Process, slowDown func(*http.Response)) []string {
+	s.t.Helper()
+	target, _ := url.Parse(upstream.URL("plain"))
+	forward := httputil.NewSingleHostReverseProxy(target)
+	forward.ErrorLog = log.New(io.Discard, "", 0)
+	forward.ModifyResponse = func(res *http.Response) error {
+		if res.Request.URL.Path == "/events/late" {
+			slowDown(res)
+		}
+		return nil
+	}
+	proxy := httptest.NewServer(forward)
+	s.t.Cleanup(func() { proxy.CloseClientConnections(); proxy.Close() })
+	mirror := stage.Relay(s.t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "mirror.of="+proxy.URL)
+	s.view(mirror, "late", "")
+	return []string{mirror.URL("admin")}
 }
 
 // topicOf returns a topic that the relay of this name owns.

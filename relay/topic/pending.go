@@ -20,8 +20,8 @@ var (
 
 // A Pending is one topic of a Subscription whose stream has not begun. These things must come first:
 //
-//	Join ─▶ the upstream has answered ─▶ the log is complete ─▶ the id has a place in it ─▶ earlier events are read
-//	     ─▶ the state is compressed ─▶ Begin
+//	Join ─▶ the upstream has answered ─▶ the log is repaired and complete ─▶ the id has a place in it
+//	     ─▶ earlier events are read ─▶ the state is compressed ─▶ Begin
 //
 // Most subscribers have all of them at once. The others wait without a goroutine: their waker is woken when they should
 // check again. Only one goroutine at a time can call the methods.

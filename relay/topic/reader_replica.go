@@ -260,7 +260,7 @@ func (r *reader) readCopy(b *batch, upTo uint64) readResult {
 		if c.announced = b.offerFrame(r, replication.Append(nil, replication.KindCopy, nil)); !c.announced {
 			return readFull
 		}
-	case next.Seq() < r.ring.Oldest().Seq() && r.isOutrun() && r.canSkip(), c.skips && r.canSkip():
+	case r.wantsSkip() && r.canSkip():
 		return r.skipToHead(b)
 	case next.Seq() < oldest.Seq():
 		events, _, _ := r.ring.Changes(&next, ringbuf.StateQuery{UpTo: oldest, Bytes: b.room()})

@@ -87,6 +87,12 @@ func (r *reader) isOutrun() bool {
 	return (c.isInLog || isLapped) && time.Since(c.began) > copyPatience
 }
 
+// wantsSkip reports whether the copy was begun in order to skip, or the log has outrun it.
+func (r *reader) wantsSkip() bool {
+	isBeforeLog := r.sub.cursor.Seq() < r.ring.Oldest().Seq()
+	return isBeforeLog && r.isOutrun() || r.replica.copy.skips
+}
+
 // canSkip reports whether there is memory for the result of skipToHead.
 func (r *reader) canSkip() bool {
 	size := r.ring.StateBytes() + r.ring.Keys()*replication.EventOverhead

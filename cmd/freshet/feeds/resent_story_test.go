@@ -34,14 +34,7 @@ func TestValuesThatAreSentAgainClearTheirMarks(t *testing.T) {
 		for _, isSuccessor := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, isSuccessor), func(t *testing.T) {
 				play(t, fmt.Sprintf(resendingFeed, ""), func(s *stage) {
-					p := s.origin.WantRequest("").Open().Send(numbered("1:a1", "2:a2", "3:b1"))
-					time.Sleep(time.Minute / 2)
-					l := s.Listen("t", "")
-					if isSuccessor {
-						s.TakeOver(s.node)
-					} else {
-						p.Cut()
-					}
+					l := s.interruptAfter(numbered("1:a1", "2:a2", "3:b1"), isSuccessor)
 					s.origin.WantRequest("3").Open().Send(c.again)
 					time.Sleep(time.Second)
 					l.WantChanges(c.want...)
@@ -94,15 +87,8 @@ func TestEventOfLastEventIDCountsOnlyInAListOfValues(t *testing.T) {
 		for _, isSuccessor := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, isSuccessor), func(t *testing.T) {
 				play(t, fmt.Sprintf(resendingFeed, ""), func(s *stage) {
-					p := s.origin.WantRequest("").Open().Send(numbered("1:a1", "2:b1"))
-					time.Sleep(time.Minute / 2)
-					l := s.Listen("t", "")
-					if isSuccessor {
-						s.TakeOver(s.node)
-					} else {
-						p.Cut()
-					}
-					p = s.origin.WantRequest("2").Open()
+					l := s.interruptAfter(numbered("1:a1", "2:b1"), isSuccessor)
+					p := s.origin.WantRequest("2").Open()
 					for _, part := range c.parts {
 						p.Send(part)
 						time.Sleep(c.pause)
@@ -158,4 +144,18 @@ func TestConfirmedIDMaySkip(t *testing.T) {
 		s.origin.WantRequest("51").Open().Events(101, 101)
 		l.Want("51 51", "gap 51 none origin", "101 101")
 	})
+}
+
+// interruptAfter sends the feed's first events, and then ends its connection or lets a successor take over.
+// It returns a listener that has begun in between.
+func (s *stage) interruptAfter(events string, isSuccessor bool) *listener {
+	p := s.origin.WantRequest("").Open().Send(events)
+	time.Sleep(time.Minute / 2)
+	l := s.Listen("t", "")
+	if isSuccessor {
+		s.TakeOver(s.node)
+	} else {
+		p.Cut()
+	}
+	return l
 }

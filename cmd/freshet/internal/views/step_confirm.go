@@ -27,7 +27,8 @@ import (
 const confirmWait = 2 * time.Second
 
 func isHarmlessGap(h *ringbuf.Header) bool {
-	return h.Reason == ringbuf.GapOrigin && !h.Partial && h.GapKey != nil && *h.GapKey == ""
+	outdatesNothing := h.GapKey != nil && *h.GapKey == ""
+	return h.Reason == ringbuf.GapOrigin && !h.Partial && outdatesNothing
 }
 
 // planConfirmation is called at each loss. After any other than a harmless gap, the state proves nothing.
