@@ -175,18 +175,20 @@ func TestTheBusiestTopicSkipsAtALinksBound(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long")
 	}
-	var skipped []string
-	l := newLink("b", wire{route: new(route), features: agree.SupportedFeatures()})
-	l.wire.reportSkip = func(topic string) { skipped = append(skipped, topic) }
-	l.wire.route.toEdge.Store(true)
-	body := make([]byte, 4<<20)
-	for range skipBytes/len(body) + 10 {
-		l.queue(agree.Entries{Topic: "quiet", Entries: []agree.Entry{{Body: body[:2*fairPart]}}})
-		l.queue(agree.Entries{Topic: "busy", Entries: []agree.Entry{{Body: body}}})
-	}
-	if d := cmp.Diff([]string{"busy"}, skipped); d != "" || l.lag() > len(body) {
-		t.Errorf("%d bytes are queued: %s", l.lag(), d)
-	}
+	synctest.Test(t, func(t *testing.T) { // after a real second, the link would end because nobody reads it
+		var skipped []string
+		l := newLink("b", wire{route: new(route), features: agree.SupportedFeatures()})
+		l.wire.reportSkip = func(topic string) { skipped = append(skipped, topic) }
+		l.wire.route.toEdge.Store(true)
+		body := make([]byte, 4<<20)
+		for range skipBytes/len(body) + 10 {
+			l.queue(agree.Entries{Topic: "quiet", Entries: []agree.Entry{{Body: body[:2*fairPart]}}})
+			l.queue(agree.Entries{Topic: "busy", Entries: []agree.Entry{{Body: body}}})
+		}
+		if d := cmp.Diff([]string{"busy"}, skipped); d != "" || l.lag() > len(body) {
+			t.Errorf("%d bytes are queued: %s", l.lag(), d)
+		}
+	})
 }
 
 func TestADetourDoesNotHoldUpTheCarriersTopics(t *testing.T) {
