@@ -5,16 +5,16 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
-	"strings"
+	"slices"
 	"time"
 
+	"freshet/cluster/agree"
+	"freshet/cmd/freshet/admin"
 	"freshet/cmd/freshet/internal/measure"
 )
 
@@ -46,8 +46,8 @@ func feedScenarios() (list []scenario) {
 
 func feedBesidePublisher(t *trial, topics, keys int, label string) {
 	f := &feed{trial: t, topics: topics, keys: keys}
+	t.server.plain = t.awaitFeedReader()
 	t.check(awaitTrue(t.ctx, "a request for the feed", func() bool { return len(t.origin.requests) > 0 }))
-	t.server.plain = t.feedReader()
 	k, published := highestRate(t, topics, keys)
 	if t.ctx.Err() != nil {
 		return
@@ -65,23 +65,37 @@ func feedBesidePublisher(t *trial, topics, keys int, label string) {
 	t.record(metric{label: "That latency relative to a single POST's: " + label, unit: "x", maxValue: 2, detail: true}, paced/posted)
 }
 
-// feedReader returns the plain address of the relay that reads the feed.
-func (t *trial) feedReader() string {
-	for i, admin := range t.server.adminURLs {
-		response, err := http.Get(admin + "/metrics")
-		if err != nil {
-			t.check(err)
-			return ""
+// awaitFeedReader waits until the relay that should own the feed reads it, and returns its plain address.
+// Another may read it while the cluster forms, and the events that are sent during its move would be missing.
+func (t *trial) awaitFeedReader() (plain string) {
+	t.check(awaitTrue(t.ctx, "the feed at its owner", func() bool {
+		i := slices.IndexFunc(t.server.adminURLs, t.keepsFeed)
+		if i >= 0 {
+			plain = t.server.plains[i]
 		}
-		metrics, _ := io.ReadAll(response.Body)
-		response.Body.Close()
-		if strings.Contains(string(metrics), "\nfreshet_feeds_pulled 1\n") {
-			return t.server.plains[i]
-		}
-	}
-	t.check(errors.New("no relay reads the feed"))
-	return ""
+		return i >= 0
+	}))
+	return plain
 }
+
+// keepsFeed reports whether a relay reads the feed, and is the first in its order.
+func (t *trial) keepsFeed(adminURL string) bool {
+	var view struct {
+		Name    string
+		Members []struct{ Name, Region string }
+	}
+	if admin.Get(t.ctx, adminURL, "/cluster", &view) != nil || len(view.Members) < clusterSize {
+		return false
+	}
+	var members []agree.Member
+	for _, m := range view.Members {
+		members = append(members, agree.Member{Name: m.Name, Region: m.Region, State: agree.Ready})
+	}
+	metrics, err := admin.Metrics(t.ctx, adminURL)
+	return err == nil && metrics["freshet_feeds_pulled"] == 1 && agree.First("feed:"+feedName, members) == view.Name
+}
+
+const feedName = "origin"
 
 // A feedOrigin is an HTTPS server with HTTP/1.1.
 type feedOrigin struct {
@@ -113,7 +127,7 @@ func startFeedOrigin(ctx context.Context, dir string) (*feedOrigin, error) {
 	server.StartTLS()
 	context.AfterFunc(ctx, server.Close)
 	_, port, _ := net.SplitHostPort(server.Listener.Addr().String())
-	o.setting = fmt.Sprintf(`feeds=[{url: "https://localhost:%s/", prefix: t/, ca: %q, idle_timeout: 10m}]`, port, keys)
+	o.setting = fmt.Sprintf(`feeds=[{name: %s, url: "https://localhost:%s/", prefix: t/, ca: %q, idle_timeout: 10m}]`, feedName, port, keys)
 	return o, nil
 }
 
