@@ -45,12 +45,16 @@ func TestWebSocketOverHTTP3(t *testing.T) {
 			t.Fatalf("got %q, %v; want %q", payload, err, part)
 		}
 	}
+	subscribers := func() float64 { return metric(t, r.Relay, "freshet_relay_http3_subscribers", "") }
 
 	res, input := connect("/events/a", "13", pageOrigin)
 	if res.StatusCode != http.StatusOK || res.Header.Get("Sec-Websocket-Protocol") != "freshet" || res.Header["Sec-Websocket-Accept"] != nil {
 		t.Fatalf("%s %v", res.Status, res.Header)
 	}
 	want(res, "freshet.open")
+	if n := subscribers(); n != 1 {
+		t.Errorf("%v subscribers over HTTP/3, want 1", n)
+	}
 	publishNumbers(t, r.Relay, "a", 1, 1)
 	want(res, `"data":"1"`)
 	if err := wsutil.WriteClientText(input, []byte(`{"ping":7}`)); err != nil {
@@ -82,4 +86,5 @@ func TestWebSocketOverHTTP3(t *testing.T) {
 	if res, _ = connect("/events/b", "8", pageOrigin); res.StatusCode != http.StatusUpgradeRequired {
 		t.Errorf("version 8 got %s", res.Status)
 	}
+	eventually(t, "no subscriber is counted", func() bool { return subscribers() == 0 })
 }

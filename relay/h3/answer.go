@@ -3,6 +3,7 @@ package h3
 import (
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go/http3"
@@ -56,6 +57,10 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	if r.Method == http.MethodConnect {
+		a.tunnels = &s.stats.streams
+		defer a.endTunnel()
+	}
 	s.Handler.ServeHTTP(a, r)
 	if r.Context().Err() != nil && !a.taken {
 		c.endedEarly()
@@ -107,6 +112,16 @@ type answer struct {
 	own     bool   // the handler sets deadlines
 	taken   bool   // over, by Take
 	leave   func() // gives back the place among Server.Requests
+
+	// A WebSocket stays in its handler, so no loop counts it as a subscriber.
+	tunnels  *atomic.Int64 // counts it once it is accepted; nil = the request is no CONNECT
+	isTunnel bool
+}
+
+func (a *answer) endTunnel() {
+	if a.isTunnel {
+		a.tunnels.Add(-1)
+	}
 }
 
 func (a *answer) extend() {
@@ -117,6 +132,11 @@ func (a *answer) extend() {
 
 func (a *answer) WriteHeader(status int) {
 	a.extend()
+	acceptsTunnel := a.tunnels != nil && status == http.StatusOK
+	if acceptsTunnel && !a.isTunnel {
+		a.isTunnel = true
+		a.tunnels.Add(1)
+	}
 	a.ResponseWriter.WriteHeader(status)
 }
 

@@ -19,7 +19,7 @@ type counters struct {
 type Stats struct {
 	Connections int   // open, handshakes included
 	Handshakes  int   // in progress
-	Streams     int64 // of subscribers
+	Streams     int64 // of subscribers, WebSockets included
 	Detached    int64 // of these, behind, and written by a goroutine each
 	Silent      int64 // connections whose clients were not heard of lately
 	Requests    int64 // in their handlers
