@@ -198,12 +198,13 @@ func forwardPackets(t *testing.T, socket net.PacketConn, target func() string) {
 
 // openWithHTTP3 starts a browser that may speak HTTP/3, and must for the origin forced. It trusts the certificate that is shown at
 // an address: for HTTP/3 Chromium ignores errors of no other.
-func openWithHTTP3(t *testing.T, forced, address string) context.Context {
-	return chromium.Open(t, chromedp.Flag("enable-features", "EnableWebsocketsOverHttp3"), chromedp.Flag("disable-quic", false), chromedp.Flag("enable-quic", true),
+func openWithHTTP3(t *testing.T, forced, address string, more ...chromedp.ExecAllocatorOption) context.Context {
+	return chromium.Open(t, append(more,
+		chromedp.Flag("disable-quic", false), chromedp.Flag("enable-quic", true),
 		chromedp.Flag("ignore-certificate-errors", false),
 		chromedp.Flag("origin-to-force-quic-on", forced),
 		chromedp.Flag("host-resolver-rules", "MAP localhost 127.0.0.1"),
-		chromedp.Flag("ignore-certificate-errors-spki-list", pinOf(t, address)))
+		chromedp.Flag("ignore-certificate-errors-spki-list", pinOf(t, address)))...)
 }
 
 // pinOf is the hash of the key that a relay's certificate is for.
@@ -227,7 +228,7 @@ func TestStoryBrowserWebSocketOverHTTP3(t *testing.T) {
 		t.Fatal(err)
 	}
 	host := net.JoinHostPort("localhost", at.Port())
-	tab := openWithHTTP3(t, host, at.Host)
+	tab := openWithHTTP3(t, host, at.Host, chromedp.Flag("enable-features", "EnableWebsocketsOverHttp3"))
 	if err := chromedp.Do(tab, chromedp.Navigate("https://"+host+"/freshet.js")); err != nil {
 		t.Fatal(err)
 	}
