@@ -21,10 +21,11 @@ type upstream struct {
 // fed says that the parent sends what it shows. That ends when this relay asks whether it may drop the log.
 func (t *topic) fed() bool { return t.up.live && t.up.leaving.IsZero() }
 
-// isLeftover reports whether a follower only lingers, and gets no events. It follows the owner itself,
-// since the region's parent would copy the log for nobody.
+// isLeftover reports whether a follower only lingers: it gets no events, and publishes none. It follows the
+// owner itself, since the region's parent would copy the log for nobody.
 func (t *topic) isLeftover() bool {
-	return !t.wanted() && (t.settled.IsZero() || !t.quiet.After(t.settled))
+	wasActive := !t.settled.IsZero() && max(t.quiet, t.outbox.sent).After(t.settled)
+	return !t.wanted() && !wasActive
 }
 
 // follow asks a parent for the topic if it is wanted here, or if this log may have what others lack.

@@ -98,3 +98,39 @@ func TestRejoinOnlyWithEvents(t *testing.T) {
 		})
 	}
 }
+
+// A follower without subscribers stays with the owner while it only lingers. Publishing can prolong its stay,
+// so then it rejoins, even if repeats bring it no event.
+func TestLingeringFollowerRejoinsIfItPublishes(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		repeats bool
+		parent  string
+	}{
+		{"it lingers", false, "a"},
+		{"it publishes a repeat", true, "c"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newScenario(t, "abcd", ringbuf.Rule{})
+			s.setRegions("a", "b", "cd") // b is the standby
+			s.split("abd", "c")
+			s.publish("a", "1#x")
+			d := s.relays["d"]
+			d.Open(s.clock("d"), s.topic, false)
+			s.pass(time.Minute)
+			d.Close(s.clock("d"), s.topic, false)
+			if c.repeats {
+				repeat := scripted("1#x")
+				repeat.Key = KeyOf(repeat.ID)
+				s.ticket++
+				d.Publish(s.clock("d"), s.topic, []Entry{repeat}, s.ticket)
+			}
+
+			s.split("abcd")
+			if head := s.log("d").head(); head != 1 {
+				t.Fatalf("d has %d events, want 1", head)
+			}
+			s.want("parent of d", d.topics[s.topic].up.parent, c.parent)
+		})
+	}
+}
