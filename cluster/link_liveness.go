@@ -92,8 +92,8 @@ func (ls *Links) delay(name string) time.Duration {
 	return max(time.Duration(p.link.delay.Load()), 0)
 }
 
-// recentLeast is the least of the last round trips, about half a minute's. Older ones may have taken
-// another route. Only the link's reader adds to it.
+// recentLeast is the minimum round-trip time of about the last 30 seconds. Older samples may be from
+// another route. Only the link's reader adds samples.
 type recentLeast struct {
 	last  []time.Duration
 	least atomic.Int64

@@ -99,8 +99,8 @@ func TestRejoinOnlyWithEvents(t *testing.T) {
 	}
 }
 
-// A follower without subscribers stays with the owner while it only lingers. Publishing can prolong its stay,
-// so then it rejoins, even if repeats bring it no event.
+// An idle follower without subscribers keeps following the owner. One that publishes may keep the topic
+// for longer, so it returns to its region's parent, even if it publishes only duplicates.
 func TestLingeringFollowerRejoinsIfItPublishes(t *testing.T) {
 	for _, c := range []struct {
 		name    string

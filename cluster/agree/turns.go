@@ -56,7 +56,7 @@ type turn struct {
 	place   *linked.Element
 }
 
-// SetDistance sets a function that returns the shortest round-trip time to a relay that was measured lately; zero: none was.
+// SetDistance sets a function that returns the recent minimum round-trip time to a relay, or 0 if it is unknown.
 func (r *Relay) SetDistance(f func(peer string) time.Duration) { r.shortestTrip = f }
 
 // isInUse reports whether a subscriber, a feed, a publisher or another relay is waiting for the topic here.

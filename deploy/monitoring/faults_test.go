@@ -345,8 +345,8 @@ func (s *scene) member(name, join string, flags ...string) *child.Process {
 	return s.relay(flags...)
 }
 
-// lateMirror starts a mirror with a viewer of the topic "late", whose stream from the upstream slowDown
-// changes. It returns the target to scrape.
+// lateMirror starts a mirror with a viewer of the topic "late". It applies slowDown to the upstream's
+// response for that topic, and returns the target to scrape.
 func (s *scene) lateMirror(upstream *child.Process, slowDown func(*http.Response)) []string {
 	s.t.Helper()
 	target, _ := url.Parse(upstream.URL("plain"))

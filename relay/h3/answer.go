@@ -114,8 +114,8 @@ type answer struct {
 	leave   func() // gives back the place among Server.Requests
 
 	// A WebSocket stays in its handler, so no loop counts it as a subscriber.
-	tunnels  *atomic.Int64 // counts it once it is accepted; nil = the request is no CONNECT
-	isTunnel bool
+	tunnels  *atomic.Int64 // the gauge to raise when it is accepted; nil unless the method is CONNECT
+	isTunnel bool          // it was accepted, and is counted
 }
 
 func (a *answer) endTunnel() {
