@@ -49,6 +49,7 @@
 // All of this runs on a Network. Package faultnet has one for tests, which can cut, delay, pause and kill.
 //
 // Node.Run owns these goroutines: the loop that calls the protocol; one that joins other relays; one that watches the view; one that
-// makes this relay ready; one that writes the history; one that watches the links' lag; the links listener; and for each relay that this one dials, a dialer. Links owns three
+// makes this relay ready; one that writes the history; one that watches the links' lag; a watchdog for the protocol and the disk
+// (node_watchdog.go); the links listener; and for each relay that this one dials, a dialer. Links owns three
 // for each link: a reader, a writer, and one that ends the link when nothing is heard.
 package cluster

@@ -41,6 +41,9 @@ var errNoUpgrade = errors.New("no response to the upgrade")
 
 // connect opens a link and runs it.
 func (ls *Links) connect(ctx context.Context, name, address string) error {
+	if ls.isSuspended.Load() {
+		return errHung
+	}
 	err := ls.dialLink(ctx, name, address, true)
 	if ls.identity == nil && errors.Is(err, errNoUpgrade) {
 		return ls.dialLink(ctx, name, address, false)
@@ -173,6 +176,10 @@ func (ls *Links) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		accept = acceptUpgrade
+	}
+	if ls.isSuspended.Load() {
+		http.Error(w, errHung.Error(), http.StatusServiceUnavailable)
+		return
 	}
 	if r.Method == http.MethodGet {
 		ls.serveQuestion(w, r)

@@ -42,7 +42,8 @@ type Links struct {
 
 	running context.Context // ends with the node
 
-	accepted atomic.Uint64 // connections to the listener
+	accepted    atomic.Uint64 // connections to the listener
+	isSuspended atomic.Bool   // the protocol is hung: no link is opened, and no question answered
 
 	onRefused func(from netip.Addr) // called when a connection was closed before its peer had authenticated
 

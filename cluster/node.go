@@ -94,6 +94,7 @@ type Node struct {
 	older         atomic.Pointer[[]agree.OlderRelay] // see Require
 	historyWriter historyWriter
 	retention     retention
+	watchdog      watchdog
 
 	mu           sync.Mutex // guards what follows
 	queued       []func()   // calls of the protocol by callers that must not wait, in order
@@ -162,11 +163,12 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.relay = agree.New(config)
 	n.relay.SuspendExpiry(n.suspendsExpiry)
+	n.relay.SetHeartbeat(n.watchdog.work.beat)
 	n.relay.DelayForgetting(n.DelayOf)
 	n.answers, n.routes = map[uint64]awaited{}, map[uint64]func(agree.Route){}
 	n.metrics = newMetrics(n.Metrics)
 	n.changes.log = n.Log
-	var parts []func(context.Context) error
+	parts := []func(context.Context) error{n.watchStalls}
 	if config.History {
 		n.historyWriter.init(n)
 		defer n.historyWriter.close()

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -37,6 +38,7 @@ type historyWriter struct {
 	wasMember bool   // a member of a cluster wrote the presence that was restored
 
 	waits writeWaits
+	watch diskWatch
 	size  atomic.Int64 // bytes of all files
 }
 
@@ -172,7 +174,7 @@ func (w *historyWriter) beginSync() error {
 		return err
 	}
 	w.syncing = s
-	go func() { s.result <- s.Run() }()
+	go func() { s.result <- w.watch.onSync(s.Run) }()
 	return nil
 }
 
@@ -264,10 +266,12 @@ func (w *historyWriter) updateNow(ctx context.Context) error {
 	}
 }
 
+const historyFailed = "the history cannot be written: a restart would lose events"
+
 // fail notes on the disk that events may be missing, and lets commits go on without it.
 func (w *historyWriter) fail(err error) {
 	if w.waits.failingSince.CompareAndSwap(nil, new(time.Now())) {
-		w.node.Log.Error("the history cannot be written: a restart would lose events", "dir", w.node.History.Folder, "error", err)
+		w.node.Log.Error(historyFailed, "dir", w.node.History.Folder, "error", err)
 	}
 	if w.journal != nil {
 		_ = w.waits.onDisk(w.journal.MarkIncomplete) // the next failure tries again, and noteUnwritten reports it
@@ -294,9 +298,10 @@ func (w *historyWriter) close() {
 	}
 }
 
-// HistoryStatus returns the size of the history's files, and for how long writing has failed; 0 if it works.
+// HistoryStatus returns the size of the history's files, and for how long writing has failed or hung; 0 if it works.
 func (n *Node) HistoryStatus() (bytes int64, failing time.Duration) {
-	if since := n.historyWriter.waits.failingSince.Load(); since != nil {
+	since := cmp.Or(n.historyWriter.waits.failingSince.Load(), n.historyWriter.watch.hungSince.Load())
+	if since != nil {
 		failing = time.Since(*since)
 	}
 	return n.historyWriter.size.Load(), failing

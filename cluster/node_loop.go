@@ -53,6 +53,7 @@ func (n *Node) runQueued() {
 		n.now = n.clock() // see takeInputs
 	}
 	for _, do := range calls {
+		n.watchdog.work.beat()
 		do()
 	}
 }
@@ -114,6 +115,7 @@ func (n *Node) receive(peer string, batch []agree.Message) {
 }
 
 func (n *Node) handle(peer string, m agree.Message) {
+	n.watchdog.work.beat()
 	n.metrics.received(m)
 	if q, ok := m.(agree.Inquire); ok && q.Missed != "" && n.links.endIfSilent(q.Missed) {
 		n.relay.LinkDown(n.now, q.Missed)
@@ -160,6 +162,7 @@ func (n *Node) unlock() {
 
 // step calls the protocol and does what it decides. relayMu is held.
 func (n *Node) step(call func()) {
+	n.watchdog.work.beat()
 	n.now = n.clock()
 	call()
 	n.updateOlder()
@@ -170,6 +173,7 @@ func (n *Node) step(call func()) {
 	n.keyCount.Store(int64(n.relay.KeysRemembered()))
 	n.changes.logDue(n.now, n.relay.Count)
 	n.historyWriter.noteStep()
+	n.watchdog.steps.beat()
 }
 
 // nextWake returns when the loop has something to do, in an hour at the latest.
@@ -190,6 +194,7 @@ func (n *Node) takeInputs(most int) {
 		case do := <-n.inputs:
 			n.posted.Add(-1)
 			n.now = n.clock() // it may have come during this step, and a commit must not predate its request
+			n.watchdog.work.beat()
 			do()
 		default:
 			return
@@ -200,6 +205,7 @@ func (n *Node) takeInputs(most int) {
 // carryOut does what the protocol decided. Messages are sent last, because they announce what has happened here.
 func (n *Node) carryOut(out agree.Output) {
 	for _, d := range out.Decisions {
+		n.watchdog.work.beat()
 		switch d := d.(type) {
 		case agree.Show:
 			n.metrics.show(n.now, d)
@@ -257,6 +263,7 @@ func (n *Node) carryOut(out agree.Output) {
 		}
 	}
 	for _, m := range out.Messages {
+		n.watchdog.work.beat()
 		n.metrics.sent(m.Message)
 		if n.historyWriter.holdAck(m) {
 			continue

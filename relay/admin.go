@@ -14,7 +14,7 @@ import (
 	"freshet/relay/internal/cachecontrol"
 )
 
-// Admin returns the handler of the admin listener: /healthz says that the process runs; /readyz says whether the relay
+// Admin returns the handler of the admin listener: /healthz says that the relay is not hung; /readyz says whether the relay
 // should get subscribers; /metrics; /debug/pprof; and Config.AdminPages for all other paths. See also Config.AdminToken.
 //
 // Only the operator may see these. So the Host must be one that no web page can have pointed here, and pages of other
@@ -49,6 +49,10 @@ func (r *Relay) Admin() http.Handler {
 // serveHealth answers /healthz and /readyz.
 func (r *Relay) serveHealth(w http.ResponseWriter, req *http.Request) {
 	if req.URL.Path == "/healthz" {
+		if err := r.logs.checkAlive(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
 		fmt.Fprintln(w, "ok")
 		return
 	}

@@ -91,3 +91,19 @@ func TestProfilesHideArguments(t *testing.T) {
 		t.Errorf("from the relay's own page: %d", w.Code)
 	}
 }
+
+type hungLogs struct{ Logs }
+
+func (hungLogs) CheckAlive() error { return errors.New("hung") }
+
+func TestHungLogsFailBothHealthChecks(t *testing.T) {
+	r := newTestRelay(t, Config{})
+	r.logs.watched = optionalsOf(hungLogs{r.config.Logs}).watched
+	for _, path := range []string{"/healthz", "/readyz"} {
+		w := httptest.NewRecorder()
+		r.Admin().ServeHTTP(w, httptest.NewRequest("GET", "http://localhost"+path, nil))
+		if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "hung") {
+			t.Errorf("%s: %d %s, want 503 and the reason", path, w.Code, w.Body)
+		}
+	}
+}

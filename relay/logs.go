@@ -43,6 +43,7 @@ type optionalLogs struct {
 	snapshots snapshotLogs
 	upgrades  upgradingLogs
 	readOnly  readOnlyLogs
+	watched   watchedLogs
 	retainer  topic.Retainer
 }
 
@@ -51,6 +52,7 @@ func optionalsOf(logs Logs) (o optionalLogs) {
 	o.snapshots, _ = logs.(snapshotLogs)
 	o.upgrades, _ = logs.(upgradingLogs)
 	o.readOnly, _ = logs.(readOnlyLogs)
+	o.watched, _ = logs.(watchedLogs)
 	o.retainer, _ = logs.(topic.Retainer)
 	return o
 }
@@ -75,4 +77,16 @@ type upgradingLogs interface {
 type readOnlyLogs interface {
 	// ReadOnly reports whether nobody may publish.
 	ReadOnly() bool
+}
+
+type watchedLogs interface {
+	// CheckAlive returns an error if the logs are stuck, so that the relay needs a restart. It must not block.
+	CheckAlive() error
+}
+
+func (o *optionalLogs) checkAlive() error {
+	if o.watched == nil {
+		return nil
+	}
+	return o.watched.CheckAlive()
 }

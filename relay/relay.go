@@ -147,5 +147,8 @@ func (r *Relay) notReady() error {
 	if r.stopping.Load() || r.draining() {
 		return errDraining
 	}
+	if err := r.logs.checkAlive(); err != nil {
+		return err
+	}
 	return r.config.Ready()
 }

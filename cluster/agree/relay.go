@@ -76,6 +76,7 @@ type Relay struct {
 	roundTrip    func(peer string) time.Duration // see SetRoundTrip; nil: all are zero
 	shortestTrip func(peer string) time.Duration // see SetDistance; nil: all are zero
 	linkLag      func(peer string) time.Duration // see SetLinkLag; nil: all are zero
+	heartbeat    func()                          // see SetHeartbeat; nil: none
 
 	topics   map[string]*topic
 	list     topicList // see review.go
@@ -326,6 +327,16 @@ func (r *Relay) NextWithin(slack time.Duration) time.Time {
 		}
 	}
 	return r.wall(due)
+}
+
+// SetHeartbeat sets a function that is called for each topic that a call works on. So the caller can
+// tell a long call from one that is stuck.
+func (r *Relay) SetHeartbeat(f func()) { r.heartbeat = f }
+
+func (r *Relay) beat() {
+	if r.heartbeat != nil {
+		r.heartbeat()
+	}
 }
 
 // Batch groups several calls: what they append and commit is sent together.

@@ -151,6 +151,7 @@ func (r *Relay) Close(now time.Time, name string, pin bool) {
 
 // reconcile looks at a topic after something has happened, and does what is due.
 func (r *Relay) reconcile(t *topic) {
+	r.beat()
 	if r.topics[t.name] != t {
 		return // it was dropped in this call
 	}
@@ -440,6 +441,7 @@ func (t *topic) mark(r *Relay) {
 func (r *Relay) flush() {
 	evictions := 0
 	for !r.batching && (len(r.dirty) > 0 || r.evictNext(&evictions)) {
+		r.beat()
 		t := r.dirty[0]
 		if r.dirty[0] = nil; len(r.dirty) > 1 {
 			r.dirty = r.dirty[1:]
@@ -460,6 +462,7 @@ func (r *Relay) flush() {
 
 // resetPeer forgets what was under way with a relay whose connection has ended or is new. It is asked again.
 func (r *Relay) resetPeer(t *topic, name string) {
+	r.beat()
 	delete(t.children, name)
 	delete(t.waiting, name)
 	delete(t.awaitOwner, name)

@@ -24,7 +24,7 @@ func historyMetrics(n *cluster.Node) []prometheus.Collector {
 			size, _ := n.HistoryStatus()
 			return float64(size)
 		}),
-		gauge("failing_seconds", "For how long writing to history.dir has failed; 0: it works.", func() float64 {
+		gauge("failing_seconds", "For how long writing to history.dir has failed or hung; 0: it works.", func() float64 {
 			_, failing := n.HistoryStatus()
 			return failing.Seconds()
 		}),
