@@ -45,6 +45,19 @@ func (t *Terminal) Say(format string, args ...any) {
 	fmt.Fprintf(t.Stderr, "freshet: "+format+"\n", args...)
 }
 
+// sayWithin is Say, but gives up if the reader of Stderr has stalled.
+func (t *Terminal) sayWithin(timeout time.Duration, format string, args ...any) {
+	said := make(chan struct{})
+	go func() {
+		defer close(said)
+		t.Say(format, args...)
+	}()
+	select {
+	case <-said:
+	case <-time.After(timeout):
+	}
+}
+
 // isTerminal tells a terminal from a file, a pipe and the null device.
 func isTerminal(f *os.File) bool {
 	info, err := f.Stat()
@@ -81,7 +94,7 @@ func untilStopped(t *Terminal, exit func(status int)) (context.Context, func()) 
 				if time.Since(first) < secondSignal {
 					continue
 				}
-				t.Say("stopped at once by a second signal (%v)", s)
+				t.sayWithin(time.Second, "stopped at once by a second signal (%v)", s)
 				exit(130)
 			case <-over:
 			}

@@ -36,7 +36,9 @@ func (p Process) Run(ctx context.Context) error {
 	tuneMemory(p.Config.Environ)
 	var level slog.LevelVar
 	level.Set(levelOf(conf.Log))
-	log := newLog(conf.Log, &level, p.Stderr)
+	out := p.openOutput(conf.Log, &level)
+	defer out.close()
+	log := out.log
 	logOverrides(log, p.Config)
 	warnOfMemory(log, conf, p.Config.Environ)
 	old, err := findOld(conf)
@@ -50,12 +52,12 @@ func (p Process) Run(ctx context.Context) error {
 	}
 	logAccess(log, conf)
 	n.reloader = &reloader{node: n, hangups: hangups, layers: p.Config, level: &level, current: conf}
-	n.metrics.MustRegister(n.reloader.metric())
+	n.metrics.MustRegister(n.reloader.metric(), out.metric())
 	n.background = append(n.background, n.reloader.watch, new(collector).run, n.startSuccessors)
 	socket, _ := config.Lookup(p.Config.Environ, "NOTIFY_SOCKET")
 	above := supervisor{socket, log}
 	n.WhenReady = func() {
-		n.PrintReady(p.Stdout)
+		out.printReady(n)
 		above.ready()
 		log.Info("started", "version", Version())
 	}
