@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"math/rand/v2"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -47,9 +48,7 @@ type delivered struct {
 	shared atomic.Uint64 // events on compressed streams that were sent in the form for all
 	stored atomic.Uint64 // and as they are
 	saved  atomic.Uint64 // bytes, by deltas
-	// timeNext is set once a second. Then the next delivery is timed, and all others cost nothing.
-	timeNext atomic.Bool
-	_        [84]byte
+	_      [88]byte
 }
 
 func (m *metrics) left(why leftReason) { m.lefts.WithLabelValues(string(why)).Inc() }
@@ -93,7 +92,7 @@ func newMetrics(s *Set) *metrics {
 	}
 	m.delay = register.NewHistogram(prometheus.HistogramOpts{
 		Name:    "freshet_relay_delivery_delay_seconds",
-		Help:    "From an event's commit, by its owner's clock, until it is handed to a subscriber's connection; one delivery a second of each loop, replays left out.",
+		Help:    "From an event's commit, by its owner's clock, until it is handed to a subscriber's connection; a random sample of the deliveries, replays left out.",
 		Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 	})
 	counter("freshet_relay_history_trims_total", "Times a topic lost events because limits.memory was reached.", s.Trims)
@@ -133,6 +132,21 @@ func newMetrics(s *Set) *metrics {
 func (s *Set) Delivered() (events, bytes uint64) {
 	m := s.metrics
 	return m.sum(func(d *delivered) *atomic.Uint64 { return &d.events }), m.sum(func(d *delivered) *atomic.Uint64 { return &d.bytes })
+}
+
+const (
+	// samplesPerEvent is about how many deliveries are timed of an event that all subscribers get.
+	samplesPerEvent = 16
+	// sparsestSample keeps some samples where most subscribers are idle: one delivery in so many.
+	sparsestSample = 64
+)
+
+// drawsSample reports whether to time a delivery of so many events. Each event has the same chance.
+// Sampling by the clock would favor slow readers, who alone have deliveries between two batches.
+func (s *Set) drawsSample(events int) bool {
+	subscribers := s.moves.movers.Load() + s.moves.others.Load()
+	oneIn := min(subscribers/samplesPerEvent, sparsestSample)
+	return oneIn <= int64(events) || rand.Int64N(oneIn) < int64(events)
 }
 
 // Delays returns how many deliveries were timed, and the seconds that they took together, from the commit of the event.

@@ -12,8 +12,6 @@ func TestDeliveryIsTimed(t *testing.T) {
 		r := newTestSet(t, Config{})
 		publishNumbers(t, r, "t", 1, 3)
 		s := join(t, r, "t", Start{From: FromOldest})
-		timeNext := func() { s.counters().timeNext.Store(true) } // as Run does every second
-		timeNext()
 		stream, _ := pull(s, 1<<20)
 		wantScript(t, stream, "open 0", "1", "2", "3")
 		if timed, _ := r.Delays(); timed != 0 {
@@ -25,10 +23,38 @@ func TestDeliveryIsTimed(t *testing.T) {
 		if timed, seconds := r.Delays(); timed != 1 || seconds != .04 {
 			t.Errorf("%d deliveries took %v s, want one of 0.04 s", timed, seconds)
 		}
-		publishNumbers(t, r, "t", 6, 6)
-		pull(s, 1<<20)
-		if timed, _ := r.Delays(); timed != 1 {
-			t.Error("more than one was timed in a second")
+	})
+}
+
+// Between two batches only slow readers have deliveries. They must not outweigh the others.
+func TestSlowReadersAreTimedInProportion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const viewers, slow, batches = 400, 20, 20
+		r := newTestSet(t, Config{})
+		publishNumbers(t, r, "t", 1, 1)
+		var all []*Subscriber
+		for range viewers {
+			s := join(t, r, "t", Start{})
+			pull(s, 1<<20)
+			all = append(all, s)
+		}
+		for batch := range batches {
+			publishNumbers(t, r, "t", batch+2, batch+2)
+			for _, s := range all[slow:] {
+				pull(s, 1<<20)
+			}
+			for _, s := range all[:slow] {
+				time.Sleep(time.Second)
+				pull(s, 1<<20)
+			}
+		}
+		// The bounds are over nine standard deviations away.
+		timed, seconds := r.Delays()
+		if want := uint64(batches * samplesPerEvent); timed < want/2 || timed > 2*want {
+			t.Errorf("%d deliveries were timed, want about %d", timed, want)
+		}
+		if mean := seconds / float64(timed); mean > 2.5 {
+			t.Errorf("the mean delay is %.1f s, want about 0.5 s", mean)
 		}
 	})
 }

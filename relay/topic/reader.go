@@ -158,7 +158,7 @@ func (r *reader) readLog(b *batch) readResult {
 			return readRun
 		case !r.offerShortest(b, e, deltas):
 			return readFull
-		case r.live && !r.conflates() && s.isTimed():
+		case r.live && !r.conflates() && s.topic.set.drawsSample(1):
 			s.observeDelay(e.Commit)
 		}
 		r.advance(ringbuf.CursorAfter(e.At.Seq))

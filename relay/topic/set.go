@@ -68,7 +68,7 @@ type Set struct {
 
 	rules   atomic.Pointer[ringbuf.Rules] // nil = Retain was not called
 	trimmer trimmer
-	copies  budget      // see Subscriber.sendPart
+	copies  budget      // for the unsent parts of events; see stream.go
 	shared  sharedTexts // within copies
 	deltas  budget      // see differ
 
@@ -120,19 +120,13 @@ func New(c Config) *Set {
 // expireEvery is how often old events are evicted. When a subscriber comes, its topic's old events are evicted at once.
 const expireEvery = 10 * time.Second
 
-// Run evicts old events, and lets deliveries be timed, until ctx ends. Then it stops following upstreams, and returns
+// Run evicts old events until ctx ends. Then it stops following upstreams, and returns
 // when all goroutines of the Set have ended.
 func (s *Set) Run(ctx context.Context) {
 	tick := time.NewTicker(expireEvery)
 	defer tick.Stop()
-	second := time.NewTicker(time.Second)
-	defer second.Stop()
 	for ctx.Err() == nil {
 		select {
-		case <-second.C:
-			for i := range s.metrics.delivered {
-				s.metrics.delivered[i].timeNext.Store(true)
-			}
 		case now := <-tick.C:
 			s.expire(now)
 		case <-ctx.Done():

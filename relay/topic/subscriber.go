@@ -157,7 +157,7 @@ func (s *Subscriber) roomBeforeControl(ring *ringbuf.Ring, max int, zipped bool)
 
 // take moves the subscriber behind a run, and counts its events. live says that they are no replay.
 func (s *Subscriber) take(next *run, ring *ringbuf.Ring, live bool) {
-	if live && s.isTimed() {
+	if live && s.topic.set.drawsSample(next.events) {
 		if e, _, ok := ring.Step(&s.cursor); ok {
 			s.observeDelay(e.Commit)
 		}
@@ -203,10 +203,6 @@ func (s *Subscriber) leave() {
 
 func (s *Subscriber) counters() *delivered { return &s.topic.set.metrics.delivered[s.flags&loopMask] }
 
-// isTimed reports whether the next delivery should be timed.
-func (s *Subscriber) isTimed() bool { return s.counters().timeNext.Load() }
-
 func (s *Subscriber) observeDelay(commit time.Time) {
-	s.counters().timeNext.Store(false)
 	s.topic.set.metrics.delay.Observe(max(0, time.Since(commit).Seconds())) // clocks differ
 }
