@@ -36,10 +36,15 @@ func (p *pull) noteTime(data []byte) {
 // eventDelayWindow is for how many seconds the delay of an item counts.
 const eventDelayWindow = 10
 
+// eventDelayKept is how long the last delay stands for a feed that pauses. Prometheus scrapes once a
+// minute by default, and could otherwise miss every item of a sparse feed.
+const eventDelayKept = time.Minute
+
 // eventDelays has the least delay of each of the last seconds. Any goroutine may use it.
 type eventDelays struct {
 	mu      sync.Mutex
 	seconds [eventDelayWindow]leastDelay // by Unix time, modulo their number
+	last    leastDelay                   // the newest of them
 }
 
 type leastDelay struct {
@@ -57,10 +62,12 @@ func (d *eventDelays) add(newest time.Time) {
 		delay = min(delay, second.delay)
 	}
 	*second = leastDelay{delay, now}
+	d.last = *second
 }
 
 // EventDelay returns the least time from an item's EventTime to its commit, among the items of the last ten
-// seconds. It is negative if the origin's clock is ahead. ok is false if there were no such items.
+// seconds, or else of the last second that had any. It is negative if the origin's clock is ahead. ok is
+// false after a minute without items.
 func (s *Source) EventDelay() (least time.Duration, ok bool) {
 	d := &s.delays
 	d.mu.Lock()
@@ -70,6 +77,9 @@ func (s *Source) EventDelay() (least time.Duration, ok bool) {
 		if isRecent && (!ok || second.delay < least) {
 			least, ok = second.delay, true
 		}
+	}
+	if !ok && time.Since(d.last.at) < eventDelayKept {
+		return d.last.delay, true
 	}
 	return least, ok
 }

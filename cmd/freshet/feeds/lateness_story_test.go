@@ -100,8 +100,10 @@ func TestEventDelayIsTheLeastOfTenSeconds(t *testing.T) {
 			s.wantGauge("event_delay_seconds", 2)
 			time.Sleep(time.Second)
 			s.wantGauge("event_delay_seconds", 3600)
-			time.Sleep(10 * time.Second)
+			time.Sleep(30 * time.Second)
 			p.Data(`{"k":1,"items":[{"k":1}]}`) // as a patch, it inherits an old time
+			s.wantGauge("event_delay_seconds", 3600)
+			time.Sleep(30 * time.Second)
 			s.wantGauge("event_delay_seconds", math.NaN())
 			s.wantGauge("outages", 0)
 		})
@@ -122,8 +124,10 @@ func TestUnchangedItemsOfAPollHaveNoDelay(t *testing.T) {
 		s.Poll(body)
 		time.Sleep(time.Millisecond * 10)
 		s.wantGauge("event_delay_seconds", 7)
-		s.Poll(body)
-		time.Sleep(time.Second)
+		for range 4 { // until the first delay is no longer kept
+			s.Poll(body)
+			time.Sleep(time.Second)
+		}
 		s.wantGauge("event_delay_seconds", math.NaN())
 	})
 }

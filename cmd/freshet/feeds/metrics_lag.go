@@ -18,7 +18,7 @@ var (
 			"For a template: the longest wait among its connected topics here.",
 		[]string{"feed"}, nil)
 	eventDelayDesc = prometheus.NewDesc("freshet_feed_event_delay_seconds",
-		"The least time from an item's event_time to its commit, among a feed's items of the last ten seconds. Absent if there were none.",
+		"The least time from an item's event_time to its commit, among a feed's items of the last ten seconds. In a pause it keeps its value, and is absent after a minute.",
 		[]string{"feed"}, nil)
 	eventAgeDesc = prometheus.NewDesc("freshet_feed_event_age_seconds",
 		"The time since the last event of a feed that this relay reads, or since it reads the feed. For a template: of any of its topics here.",

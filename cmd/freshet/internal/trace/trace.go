@@ -177,7 +177,7 @@ type Feed struct {
 	Error      string   `json:"error,omitempty"` // why it is not up
 	Lag        Seconds  `json:"lag_seconds"`
 	IsLate     bool     `json:"late,omitempty"`                // it is down because of its lag
-	EventDelay *Seconds `json:"event_delay_seconds,omitempty"` // from event_time to the commit, the least of the last ten seconds
+	EventDelay *Seconds `json:"event_delay_seconds,omitempty"` // from event_time to the commit; see origin.Source.EventDelay
 	SilentFor  *Seconds `json:"silent_seconds,omitempty"`      // since its last event in any topic, or since this relay reads it
 	Demand     Demand   `json:"demand,omitempty"`
 	Recording
