@@ -51,7 +51,7 @@ func (r *Relay) Reload(c Config) error {
 	r.interest.SetShare(l.AddressShare)
 	for _, e := range r.engines {
 		e.SetAddressShare(l.AddressShare)
-		if listening, ok := e.(interface{ SetHandshakes(int, float64) }); ok {
+		if listening, ok := e.(handshakingEngine); ok {
 			listening.SetHandshakes(l.Handshakes, l.AddressShare)
 		}
 	}
