@@ -627,6 +627,82 @@ tests:
         exp_samples:
           - {labels: '{alertname="FreshetOriginLate", severity="warning"}', value: 1}
 
+  - name: the origin of a sparse score feed is a minute late
+    interval: 1m
+    input_series:
+      - {series: 'freshet_feed_event_delay_seconds{job="freshet", instance="a", feed="f"}', values: "60 stale 60 stale 60 stale 60 stale 60 stale"}
+    promql_expr_test:
+      - {eval_time: 4m, expr: *fired}
+      - eval_time: 5m
+        expr: *fired
+        exp_samples:
+          - {labels: '{alertname="FreshetOriginLate", severity="warning"}', value: 1}
+
+  - name: a sparse score feed corrects one old item before half-time
+    interval: 1m
+    input_series:
+      - {series: 'freshet_feed_event_delay_seconds{job="freshet", instance="a", feed="f"}', values: "1 600 600 stale"}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *fired}
+      - {eval_time: 6m, expr: *fired}
+      - {eval_time: 7m, expr: *fired}
+
+  - name: a score every 20 s is delivered late
+    interval: 15s
+    input_series:
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="5"}', values: "0x16"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="10"}', values: "0x16"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="+Inf"}', values: "0 16 32 48 48 64 80 96 96 112 128 144 144 160 176 192 192"}
+      - {series: 'freshet_relay_events_total{job="freshet", instance="a"}', values: "0 1 2 3 3 4 5 6 6 7 8 9 9 10 11 12 12"}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *fired}
+      - eval_time: 3m
+        expr: *fired
+        exp_samples:
+          - {labels: '{alertname="FreshetDeliveriesLate", severity="critical"}', value: 1}
+
+  - name: a score every 20 s is late only for a few slow readers
+    interval: 15s
+    input_series:
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="5"}', values: "0 16 32 48 48 64 80 96 96 112 128 144 144 160 176 192 192"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="10"}', values: "0 16 32 48 48 64 80 96 96 112 128 144 144 160 176 192 192"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="+Inf"}', values: "0 17 34 51 52 69 86 103 104 121 138 155 156 173 190 207 208"}
+      - {series: 'freshet_relay_events_total{job="freshet", instance="a"}', values: "0 1 2 3 3 4 5 6 6 7 8 9 9 10 11 12 12"}
+    promql_expr_test:
+      - {eval_time: 3m, expr: *fired}
+      - {eval_time: 4m, expr: *fired}
+
+  - name: slow readers work off their backlog at half-time
+    interval: 1m
+    input_series:
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="5"}', values: "900x10"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="10"}', values: "900x10"}
+      - {series: 'freshet_relay_delivery_delay_seconds_bucket{job="freshet", instance="a", le="+Inf"}', values: "950+50x10"}
+      - {series: 'freshet_relay_events_total{job="freshet", instance="a"}', values: "100x10"}
+    promql_expr_test:
+      - {eval_time: 3m, expr: *fired}
+      - {eval_time: 10m, expr: *fired}
+
+  - name: a quarter of the viewers are refused for their address
+    interval: 1m
+    input_series:
+      - {series: 'freshet_relay_limit_hits_total{job="freshet", instance="a", limit="address_share"}', values: "0+500x20"}
+      - {series: 'freshet_relay_subscribes_total{job="freshet", instance="a", answer="live"}', values: "0+1500x20"}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *fired}
+      - eval_time: 7m
+        expr: *fired
+        exp_samples:
+          - {labels: '{alertname="FreshetAddressOverQuota", severity="warning"}', value: 1}
+
+  - name: a few viewers are refused for their address
+    interval: 1m
+    input_series:
+      - {series: 'freshet_relay_limit_hits_total{job="freshet", instance="a", limit="address_share"}', values: "0+15x20"}
+      - {series: 'freshet_relay_subscribes_total{job="freshet", instance="a", answer="live"}', values: "0+1500x20"}
+    promql_expr_test:
+      - {eval_time: 20m, expr: *fired}
+
   - name: deliveries are late
     interval: 1m
     input_series:

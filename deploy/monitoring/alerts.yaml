@@ -90,9 +90,15 @@ groups:
           summary: "The p90 replication latency to {{ $labels.instance }} exceeds 500 ms"
           runbook: runbook.md#fresheteventslate
 
-      # With irate, only the last two scrapes count. So a late burst in a quiet night pages nobody.
+      # Only the last minute counts, so a late burst in a quiet night pages nobody; irate is for a relay's first minute.
+      # In a minute without events, only slow readers have deliveries.
       - alert: FreshetDeliveriesLate
-        expr: histogram_quantile(0.5, sum by (job, instance, le) (irate(freshet_relay_delivery_delay_seconds_bucket[5m]))) > 5
+        expr: |
+          histogram_quantile(0.5, sum by (job, instance, le) (
+            freshet_relay_delivery_delay_seconds_bucket - freshet_relay_delivery_delay_seconds_bucket offset 1m
+              or irate(freshet_relay_delivery_delay_seconds_bucket[5m])
+          )) > 5
+            unless on (job, instance) freshet_relay_events_total == freshet_relay_events_total offset 1m
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -110,8 +116,11 @@ groups:
           summary: "Feed {{ $labels.feed }} is {{ $value | humanizeDuration }} behind: it brings more than {{ $labels.instance }} commits"
           runbook: runbook.md#freshetfeedbehind
 
+      # The offsets bridge the pauses of a sparse feed. They are too short for one old item to fire the alert.
       - alert: FreshetOriginLate
-        expr: freshet_feed_event_delay_seconds > 10 unless freshet_feed_lag_seconds > 5
+        expr: |
+          (freshet_feed_event_delay_seconds or freshet_feed_event_delay_seconds offset 1m or freshet_feed_event_delay_seconds offset 2m) > 10
+            unless freshet_feed_lag_seconds > 5
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -176,6 +185,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is above 80% of its subscriber or connection limit"
           runbook: runbook.md#freshetnearlyfull
+
+      # Only a warning, since one stranger can cause it.
+      - alert: FreshetAddressOverQuota
+        expr: |
+          (sum by (job, instance) (increase(freshet_relay_limit_hits_total{limit="address_share"}[5m])) > 10)
+            > 0.05 * sum by (job, instance) (increase(freshet_relay_subscribes_total[5m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} rejects many requests for limits.address_share: a proxy may be missing from listen.proxies"
+          runbook: runbook.md#freshetaddressoverquota
 
       - alert: FreshetCertificateExpires
         expr: freshet_certificate_expires_timestamp_seconds - time() < 7 * 86400

@@ -56,6 +56,12 @@ var allFaults = []fault{
 		s.every(100*time.Millisecond, func() { s.get(relay.URL("plain")+"/events/live", "") })
 		return []string{relay.URL("admin")}
 	}},
+	{"freshet-stadium", []string{"FreshetAddressOverQuota"}, func(s *scene) []string {
+		relay := s.relay("-set", "limits.subscribers=10")
+		s.view(relay, "live", "")
+		s.every(100*time.Millisecond, func() { s.get(relay.URL("plain")+"/events/live", "") })
+		return []string{relay.URL("admin")}
+	}},
 	{"freshet-short", []string{"FreshetViewersMissEvents"}, func(s *scene) []string {
 		relay := s.relay("-set", "topics.events=1")
 		s.every(100*time.Millisecond, func() {
