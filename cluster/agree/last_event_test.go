@@ -25,6 +25,9 @@ func TestLastEventIsCopied(t *testing.T) {
 				if got := s.log(name).ring.LastEvent(); !got.Equal(want) {
 					t.Errorf("%s, evicted %v: %v at %s, want %v", when, evicted, got, name, want)
 				}
+				if got := s.relays[name].Summaries("", "", 1)[0].LastEvent; !got.Equal(want) {
+					t.Errorf("%s, evicted %v: the summary has %v at %s, want %v", when, evicted, got, name, want)
+				}
 			}
 		}
 		check("followed late")

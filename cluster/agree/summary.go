@@ -12,7 +12,7 @@ type Summary struct {
 	Owned               bool // by this relay
 	Events, Keys, Bytes int
 	Rule                string    // the pattern of its rule; "" = the defaults
-	LastEvent           time.Time // zero: the log retains none
+	LastEvent           time.Time // gaps and expiries do not count; zero: none is known
 	Partial, Ended      bool
 }
 
@@ -45,10 +45,7 @@ func (t *topic) summary() Summary {
 	s := Summary{Log: t.name, Owned: t.role == owner, Rule: t.rule.Match, Ended: t.log.ended != 0}
 	if ring := t.log.ring; ring != nil {
 		s.Events, s.Keys, s.Bytes, s.Partial = ring.Len(), ring.Keys(), ring.Bytes(), ring.Partial() || ring.Outdated(nil)
-		last := ring.Last(1)
-		if event, _, ok := ring.Step(&last); ok {
-			s.LastEvent = event.Commit
-		}
+		s.LastEvent = ring.LastEvent()
 	}
 	return s
 }

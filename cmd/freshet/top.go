@@ -33,6 +33,7 @@ wrong: lost, no response, slow to respond, late (by a second or more), or nearly
 
 LAG is how long a feed's oldest message has waited for its commit, or the feed for a connection.
 EVENT DELAY is the age of its newest items at their commit, if it has event_time.
+STATUS is up, connecting or down; a template has that of its worst topic.
 
 A costly client sends requests that search much and return little. CPU is the excess work as a
 percentage of one core, over about ten seconds. Beyond limits.address_share the client is throttled.
@@ -109,7 +110,7 @@ func describeTop(before, now node.Censuses) string {
 		topics = append(topics, fmt.Sprintf("%s\t%s\t%.1f", t.name, thousands(uint64(t.viewers)), t.events))
 	}
 	table("TOPIC\tVIEWERS\tEVENTS/S", topics)
-	table("FEED\tLAG\tEVENT DELAY\tREAD BY", feedRows(pulled))
+	table("FEED\tLAG\tEVENT DELAY\tREAD BY\tSTATUS", feedRows(pulled))
 
 	var slow []push.Slow
 	at := map[push.Slow]string{}
@@ -180,13 +181,23 @@ type pulledFeed struct {
 	relay string
 }
 
-// feedRows lists feeds, those that are latest first.
+var feedSeverity = map[string]int{"connecting": 1, "down": 2}
+
+// feedRows lists feeds, those that are down first, and then the latest.
 func feedRows(all []pulledFeed) (rows []string) {
 	slices.SortFunc(all, func(a, b pulledFeed) int {
-		return cmp.Or(cmp.Compare(b.lateness(), a.lateness()), cmp.Compare(a.Feed, b.Feed), cmp.Compare(a.relay, b.relay))
+		return cmp.Or(
+			cmp.Compare(feedSeverity[b.Status], feedSeverity[a.Status]),
+			cmp.Compare(b.lateness(), a.lateness()),
+			cmp.Compare(a.Feed, b.Feed),
+			cmp.Compare(a.relay, b.relay),
+		)
 	})
 	for _, f := range all[:min(node.TopLines, len(all))] {
 		lag := seconds(f.Lag, time.Second/10).String()
+		if f.Status == "down" && lag == "0s" { // nothing waits because nothing comes
+			lag = "-"
+		}
 		if f.Topics > 0 { // of a template
 			lag += ", " + count(f.Topics, "topic")
 		}
@@ -194,7 +205,7 @@ func feedRows(all []pulledFeed) (rows []string) {
 		if f.EventDelay != nil {
 			delay = seconds(*f.EventDelay, time.Second/10).String()
 		}
-		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", f.Feed, lag, delay, f.relay))
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%s", f.Feed, lag, delay, f.relay, cmp.Or(f.Status, "-")))
 	}
 	return rows
 }

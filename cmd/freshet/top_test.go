@@ -29,7 +29,7 @@ func TestDescribeTop(t *testing.T) {
 	before := node.Censuses{"a": at(0, 900, 1000, 10, 5, ""), "b": at(0, 100, 5000, 10, 0, "")}
 	now := node.Censuses{"a": at(2*time.Second, 1000, 3000, 14, 6, ""), "b": at(2*time.Second, 200, 100, 14, 3, "draining"), "c": at(2*time.Second, 0, 0, 14, 0, "")}
 	c := now["b"]
-	c.Feeds = []feeds.Census{{Feed: "scores"}, {Feed: "tickers", Lag: 12.34}, {Feed: "live/", Topics: 3}, {Feed: "odds", EventDelay: new(60.02)}}
+	c.Feeds = []feeds.Census{{Feed: "scores", Status: "up"}, {Feed: "silent", Status: "down"}, {Feed: "tickers", Lag: 12.34}, {Feed: "live/", Topics: 3}, {Feed: "odds", EventDelay: new(60.02)}}
 	c.Slow = []push.Slow{{Client: "192.0.2.9", Topic: "scores/match-42", Seconds: 7.25}}
 	c.Costly = []shares.Cost{{Client: netip.MustParsePrefix("2001:db8::/64"), Cores: .004}, {Client: netip.MustParsePrefix("192.0.2.8/32"), Cores: .196, Throttled: true}}
 	now["b"] = c
@@ -41,11 +41,12 @@ c      0        -             -        -      1,500   -     -       ready
 TOPIC            VIEWERS  EVENTS/S
 scores/match-42  1,200    2.0
 
-FEED     LAG           EVENT DELAY  READ BY
-odds     0s            1m0s         b
-tickers  12.3s         -            b
-live/    0s, 3 topics  -            b
-scores   0s            -            b
+FEED     LAG           EVENT DELAY  READ BY  STATUS
+silent   -             -            b        down
+odds     0s            1m0s         b        -
+tickers  12.3s         -            b        -
+live/    0s, 3 topics  -            b        -
+scores   0s            -            b        up
 
 SLOW CLIENT  TOPIC            TAKES NOTHING FOR  AT
 192.0.2.9    scores/match-42  7.3s               b

@@ -47,9 +47,15 @@ func (n *Node) localTopics(ctx context.Context, q catalog.Query) ([]catalog.Topi
 		if s.Owned && !n.member.Alone {
 			list[i].Owner = n.member.Name
 		}
-		if !s.LastEvent.IsZero() {
-			list[i].Age = new(float64(max(0, time.Since(s.LastEvent).Milliseconds())) / 1000)
-		}
+		list[i].Age = ageOf(s.LastEvent)
 	}
 	return list, err
+}
+
+// ageOf returns the seconds since a topic's last event; nil if it has had none.
+func ageOf(lastEvent time.Time) *float64 {
+	if lastEvent.IsZero() {
+		return nil
+	}
+	return new(float64(max(0, time.Since(lastEvent).Milliseconds())) / 1000)
 }

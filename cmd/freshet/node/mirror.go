@@ -116,9 +116,7 @@ func (n *Node) mirroredTopics(q catalog.Query) []catalog.Topic {
 			Topic: t.Name, Events: t.Ring.Len(), Keys: t.Ring.Keys(), Bytes: t.Ring.Bytes(),
 			Viewers: n.relay.SubscribersOf(t.Name), Partial: t.Ring.Partial() || t.Ring.Outdated(nil), Ended: t.Ended,
 		}
-		if e, ok := t.Ring.At(t.Ring.Head()); ok {
-			row.Age = new(float64(max(0, time.Since(e.Commit).Milliseconds())) / 1000)
-		}
+		row.Age = ageOf(t.Ring.LastEvent())
 		list = append(list, row)
 	}
 	return list

@@ -70,7 +70,7 @@ type Topic struct {
 	Bytes   int      `json:"bytes"`
 	Viewers int      `json:"viewers"`
 	Rule    string   `json:"rule,omitempty"`
-	Age     *float64 `json:"age_seconds,omitempty"` // of the last event; nil = none is retained
+	Age     *float64 `json:"age_seconds,omitempty"` // of the last event; nil = none is known
 	Partial bool     `json:"partial,omitempty"`
 	Ended   bool     `json:"ended,omitempty"`
 }
