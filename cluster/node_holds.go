@@ -45,7 +45,9 @@ func (n *Node) Holds(ctx context.Context) (map[string]int, error) {
 	})
 }
 
-// Pin takes one hold on a log, which all callers share: the first Unpin ends it. Prefer Hold.
+// Pin takes one hold on a log, which all callers share: the first Unpin ends it.
+//
+// Deprecated: Use Hold.
 func (n *Node) Pin(topic string) {
 	n.enqueue(func() {
 		if n.holds.pinned[topic] {
@@ -60,6 +62,8 @@ func (n *Node) Pin(topic string) {
 }
 
 // Unpin ends Pin, and leaves the log's other holds.
+//
+// Deprecated: Use Hold.
 func (n *Node) Unpin(topic string) {
 	n.enqueue(func() {
 		if n.holds.pinned[topic] {

@@ -162,6 +162,8 @@ func IsControl(body []byte) bool { return hasPrefix(body, typePrefix+controlPref
 func IsOriginGap(body []byte) bool { return HeaderOf(body).Reason == GapOrigin }
 
 // IsSnapshot reports whether body is a result of MarkSnapshot.
+//
+// Deprecated: Compare the Mark of HeaderOf with Replaces.
 func IsSnapshot(body []byte) bool { return HeaderOf(body).Mark == Replaces }
 
 // MarkSnapshot returns a copy of body that replaces all events before it. The state then consists

@@ -14,6 +14,8 @@ import (
 // AppendOpening appends the first block of a stream. It comes at once. So a client that loses the connection before its
 // first event, or during a replay, knows where to continue. The block has a type and a data line, since many clients
 // ignore an id without them, or report a block without data. A quiet client gets neither.
+//
+// Deprecated: A Stream sends this block itself.
 func AppendOpening(dst []byte, retry time.Duration, id string, quiet bool) []byte {
 	it := Item{Kind: ItemOpen, ID: []byte(id), Retry: retry}
 	if !quiet {
@@ -78,6 +80,8 @@ const (
 )
 
 // AppendExpires appends the block which says that the client's login ends after in.
+//
+// Deprecated: A Stream sends this block itself.
 func AppendExpires(dst []byte, in time.Duration, id string) []byte {
 	return appendAuth(dst, expiresIn(in), id)
 }

@@ -43,6 +43,8 @@ func (b *batch) offerFrame(r *reader, frame []byte) bool {
 }
 
 // Replicate is Stream for a Request with Mirror.
+//
+// Deprecated: Use ReplicateWithin.
 func (sub *Subscription) Replicate(holder *clients.Holder) *Stream {
 	return sub.ReplicateWithin(holder, 0)
 }

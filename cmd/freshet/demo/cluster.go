@@ -156,6 +156,8 @@ func (c *Cluster) awaitReady(ctx context.Context) error {
 }
 
 // WriteAddresses writes a line for each relay that says where it listens.
+//
+// Deprecated: The demo does not use it.
 func (c *Cluster) WriteAddresses(w io.Writer) {
 	for _, r := range c.relays {
 		fmt.Fprintf(w, "relay %s: plain %s, admin %s\n", r.name, r.url("plain"), r.url("admin"))

@@ -45,6 +45,8 @@ func OpenFront(c *config.Config, log *slog.Logger) (*Front, error) {
 }
 
 // Listen is OpenFront without HTTP/3. It returns the listeners and the URL for people.
+//
+// Deprecated: Use OpenFront.
 func Listen(c *config.Config, log *slog.Logger) (open []net.Listener, url string, err error) {
 	tcpOnly := *c
 	tcpOnly.Listen.HTTP3 = config.HTTP3Off

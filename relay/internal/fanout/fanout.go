@@ -65,6 +65,9 @@ func (f *Fanout[S]) loadParts() []*Part[S] {
 	return nil
 }
 
+// Package topic finds SetHold by a type assertion.
+var _ interface{ SetHold(time.Duration) } = (*Fanout[any])(nil)
+
 // SetHold changes the time between walks, from the next walk on. Any goroutine may call it.
 func (f *Fanout[S]) SetHold(hold time.Duration) {
 	f.mu.Lock()
