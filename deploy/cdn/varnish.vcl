@@ -11,6 +11,8 @@
 #
 # Streams that are not segments are piped. With -p pipe_timeout=20 they leave a relay that hangs after 20 s
 # instead of 60.
+#
+# An edge that is cut off from its hubs stays ready, so Varnish stays with it. Stop that edge.
 vcl 4.1;
 
 import directors;
