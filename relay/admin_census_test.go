@@ -39,7 +39,10 @@ func TestCensus(t *testing.T) {
 	if got.Connections < 1 || got.Connections > 5 { // the refused request may still have one
 		t.Errorf("it counts %d connections", got.Connections)
 	}
-	if d := cmp.Diff(want, got, cmpopts.IgnoreFields(Census{}, "Time", "Bytes", "Connections"), cmpopts.IgnoreFields(topic.Census{}, "Epoch"),
+	if got.Timed > got.Deliveries || (got.Timed > 0) != (got.Delay > 0) { // events may share a write, or count as a replay
+		t.Errorf("%d deliveries were timed, and took %v s", got.Timed, got.Delay)
+	}
+	if d := cmp.Diff(want, got, cmpopts.IgnoreFields(Census{}, "Time", "Bytes", "Connections", "Timed", "Delay"), cmpopts.IgnoreFields(topic.Census{}, "Epoch"),
 		cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {
 		t.Error(d)
 	}
