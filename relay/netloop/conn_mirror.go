@@ -27,8 +27,7 @@ type mirrorSender struct {
 	tcp    tcpSocket  // nil = the socket is none
 	turn   int        // bytes
 	path   pathSample // the latest
-	brake  brake
-	isFull bool // it waits for the poller to report room
+	isFull bool       // it waits for the poller to report room
 }
 
 func (m *mirrorSender) canSend() bool { return len(m.ready) > 0 && !m.isFull }

@@ -29,7 +29,6 @@ func (p *slowPath) write(b []byte) (int, error) {
 }
 
 func (p *slowPath) chooseCongestionControl() string { return "bbr" }
-func (p *slowPath) limitRate(int64)                 {}
 func (p *slowPath) limitUnsent(bytes int)           { p.limit = bytes }
 func (p *slowPath) hasRoom() bool                   { return len(p.waiting) < p.limit }
 

@@ -100,18 +100,8 @@ func (s *fdSocket) samplePath() (pathSample, bool) {
 	windowRate := uint64(info.Snd_cwnd) * uint64(info.Snd_mss) * 1e6 / uint64(info.Rtt)
 	return pathSample{
 		roundTrip:  time.Duration(info.Rtt) * time.Microsecond,
-		queueing:   (time.Duration(info.Rtt) - time.Duration(info.Min_rtt)) * time.Microsecond,
 		pacingRate: int64(min(info.Pacing_rate, math.MaxInt64)), windowRate: int64(windowRate),
-		bytes: info.Bytes_sent, segments: info.Data_segs_out, retransmitted: info.Total_retrans, delivered: info.Delivered,
 	}, true
-}
-
-func (s *fdSocket) limitRate(bytes int64) {
-	limit := -1
-	if bytes > 0 && bytes <= math.MaxInt32 {
-		limit = int(bytes)
-	}
-	_ = unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, limit) // it works without
 }
 
 func (s *fdSocket) limitUnsent(bytes int) {

@@ -48,14 +48,14 @@ func sampleAges(viewers []*farViewer, period time.Duration) []ages {
 
 func oldest(samples []time.Duration) float64 { return slices.Max(append(samples, 0)).Seconds() }
 
-// BenchmarkFar measures two edges and a mirror that are 140 ms from the hubs. It takes six minutes.
+// BenchmarkFar measures two edges and a mirror that are 140 ms from the hubs. It takes seven minutes.
 func BenchmarkFar(b *testing.B) {
 	for _, row := range []struct {
 		name string
 		run  func(*testing.B)
 	}{
 		{"slow-path", benchmarkSlowPath}, {"lossy-ticker", benchmarkLossyTicker}, {"first-value", benchmarkFirstValue},
-		{"lossy-links", benchmarkLossyLinks}, {"bytes", benchmarkFarBytes},
+		{"lossy-links", benchmarkLossyLinks}, {"bytes", benchmarkFarBytes}, {"congested", benchmarkCongestedPath},
 	} {
 		b.Run(row.name, func(b *testing.B) {
 			row.run(b)
@@ -111,6 +111,19 @@ func benchmarkLossyTicker(b *testing.B) {
 		b.ReportMetric(sample.all[len(sample.all)/2].Seconds(), "s-median-"+viewers[i].name)
 		b.ReportMetric(float64(gaps), "gaps-"+viewers[i].name)
 	}
+}
+
+// Other traffic causes loss and delay, but the path still carries a mirror's ticker.
+func benchmarkCongestedPath(b *testing.B) {
+	s := newFarStage(b, 1)
+	s.tick("ticker", 800)
+	viewer := s.followAt(s.mirror, "ticker")
+	time.Sleep(10 * time.Second)
+	s.SetPath(world.Path{Delay: farDelay + 25*time.Millisecond, Loss: 0.15})
+	sample := sampleAges([]*farViewer{viewer}, 20*time.Second)[0]
+	_, gaps := viewer.counts()
+	b.ReportMetric(oldest(sample.all), "s-oldest")
+	b.ReportMetric(float64(gaps), "gaps")
 }
 
 // The first viewer of five keys with a full log.
