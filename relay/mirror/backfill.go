@@ -12,9 +12,9 @@ import (
 // A topic's first copy can leave out the older events, so that its first viewer waits only for the
 // state. A second stream then brings an ordinary copy. That is continued with the events that the
 // replica has got meanwhile, and replaces its ring.
-
-// maxBackfills is how many such streams share the upstream's connection with the live ones.
-const maxBackfills = 16
+//
+// A replica has at most one such stream, so Config.MaxPulls bounds their number, and limits.memory what
+// they have read. A lower limit would make first viewers queue for round trips.
 
 var errNoOlder = errors.New("the upstream's copy does not continue in the mirror's log")
 
@@ -57,12 +57,6 @@ func (r *replica) endBackfill(extended *ringbuf.Ring) {
 // fetchOlder is one attempt. Unless it fails, the backfill has ended.
 func (r *replica) fetchOlder(ctx context.Context, b *backfill) error {
 	m := r.mirror
-	select {
-	case m.backfills <- struct{}{}:
-		defer func() { <-m.backfills }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 	var c topicCopy
 	defer func() { m.loading.Add(-c.reserved) }()
 	err := r.readSecondCopy(ctx, &c)

@@ -5,7 +5,9 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -175,6 +177,40 @@ func TestStreamsAreCompressedUnlessExcepted(t *testing.T) {
 			if sent := int(o.sent.Load() - before); (sent < len(value)) != isCompressed {
 				t.Errorf("%s: an event of %d bytes took %d", topic, len(value), sent)
 			}
+		}
+	})
+}
+
+// Each fetch takes three seconds, so a viewer whose topic waits for another's is refused.
+func TestOnlyTheLimitOnTopicsBoundsTheFetchesOfOlderEvents(t *testing.T) {
+	const limit, viewers = 24, 30
+	synctest.Test(t, func(t *testing.T) {
+		o := newOrigin(t, tickerLimits)
+		for i := range viewers {
+			o.tick(fmt.Sprint("account", i), 100)
+		}
+		time.Sleep(time.Second)
+		var fetches, served atomic.Int32
+		m := newMirror(t, "", []*site{o.through(func(req *http.Request) {
+			if strings.Contains(req.URL.Path, "/account") && req.Header.Get(replication.StateFirstHeader) == "" {
+				httptrace.ContextClientTrace(req.Context()).WroteHeaders() // as a real transport has by now
+				fetches.Add(1)
+				time.Sleep(3 * time.Second)
+			}
+		})})
+		m.mirror.pulls.Resize(limit, 1)
+		var visits sync.WaitGroup
+		for i := range viewers {
+			visits.Go(func() {
+				_, page := m.do("GET", fmt.Sprintf("account%d?from=-10&format=json", i), "", "")
+				if strings.Count(page, `"data"`) == 10 {
+					served.Add(1)
+				}
+			})
+		}
+		visits.Wait()
+		if served.Load() != limit || fetches.Load() != limit {
+			t.Errorf("%d viewers were served with %d fetches, want %d of each", served.Load(), fetches.Load(), limit)
 		}
 	})
 }
