@@ -727,6 +727,26 @@ tests:
       - {eval_time: 7m, expr: *fired}
       - {eval_time: 8m, expr: *fired}
 
+  - name: an edge skips every three minutes, a mirror every eight, and another edge in one episode
+    interval: 1m
+    input_series:
+      - {series: 'freshet_cluster_skips_total{job="freshet", instance="edge"}', values: "0x4 1x2 2x2 3x2 4x20"}
+      - {series: 'freshet_mirror_skips_total{job="freshet", instance="mirror"}', values: "0x4 1x7 2x20"}
+      - {series: 'freshet_cluster_skips_total{job="freshet", instance="once"}', values: "0x8 10 40x25"}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: FreshetRelayBehind
+        exp_alerts:
+          - exp_labels: {severity: critical, job: freshet, instance: edge}
+            exp_annotations:
+              summary: "edge cannot keep up with its topics: the path to it is too slow"
+              runbook: runbook.md#freshetrelaybehind
+          - exp_labels: {severity: critical, job: freshet, instance: mirror}
+            exp_annotations:
+              summary: "mirror cannot keep up with its topics: the path to it is too slow"
+              runbook: runbook.md#freshetrelaybehind
+      - {eval_time: 20m, alertname: FreshetRelayBehind}
+
   - name: an edge keeps skipping, a mirror is behind, another skips once, and a third is cut off
     interval: 1m
     input_series:

@@ -270,8 +270,8 @@ groups:
           summary: "The mirror {{ $labels.instance }} cannot reach any upstream"
           runbook: runbook.md#freshetmirrorcutoff
 
-      # A relay that keeps skipping is current for a moment after each skip. A mirror without any
-      # upstream is left to FreshetMirrorCutOff.
+      # A relay that keeps skipping can be current for minutes after each skip, so a skip that follows
+      # another counts for longer. A mirror without any upstream is left to FreshetMirrorCutOff.
       - alert: FreshetRelayBehind
         expr: |
           max by (job, instance) (
@@ -279,6 +279,10 @@ groups:
               or (freshet_mirror_behind_topics > 0 unless freshet_mirror_up + freshet_mirror_up offset 1m == 0)
               or freshet_cluster_skips_total > freshet_cluster_skips_total offset 1m
               or freshet_mirror_skips_total > freshet_mirror_skips_total offset 1m
+              or (freshet_cluster_skips_total > freshet_cluster_skips_total offset 5m
+                and increase(freshet_cluster_skips_total[10m] offset 5m) > 0)
+              or (freshet_mirror_skips_total > freshet_mirror_skips_total offset 5m
+                and increase(freshet_mirror_skips_total[10m] offset 5m) > 0)
           )
         for: 2m
         labels: {severity: critical}
