@@ -2,6 +2,7 @@ package origin
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"freshet/origin/internal/queue"
@@ -19,11 +20,16 @@ const (
 	slowestLink       = 128 << 10 // bytes a second that every link is assumed to carry
 	maxBatchBytes     = queue.MaxBytes / 2
 
-	// One topic gets only as much as keeps it at topicRate, given how long a commit takes. More at once would
+	// One topic gets only as much as keeps it at topicRate, given the latency of a commit. More at once would
 	// overrun a short ring before its viewers have had a turn.
 	topicRate     = 50 << 20 // bytes a second
 	minTopicBytes = 64 << 10
 	minEventBytes = 256
+
+	// The latency is measured anew after slowCommits in a row have taken slowFactor times as long as it explains,
+	// as when a failover has moved the standby to another region.
+	slowCommits = 3
+	slowFactor  = 8
 
 	eventFraming = 32 // about what an event takes on a link, besides its data
 
@@ -38,6 +44,25 @@ type batchLimit struct {
 	events     int
 	fastest    time.Duration // the shortest commit so far
 	setAt      time.Time     // when bytes was last set
+	latency    commitLatency
+}
+
+// A commitLatency is how long a commit takes regardless of its size. The duration of the last commit is no
+// measure of that: it grows with the batch, which would then grow with it.
+type commitLatency struct {
+	least  time.Duration
+	recent [slowCommits]time.Duration // the newest first; 0 = there were fewer commits
+}
+
+func (l *commitLatency) add(commit time.Duration) {
+	const negligible = minTopicBytes * time.Second / topicRate
+	copy(l.recent[1:], l.recent[:])
+	l.recent[0] = commit
+	l.least = min(cmp.Or(l.least, commit), commit)
+	lately := slices.Min(l.recent[:])
+	if lately > slowFactor*max(l.least, negligible) {
+		l.least = lately
+	}
 }
 
 func (s *Source) newBatchLimit() batchLimit {
@@ -52,7 +77,7 @@ func (l *batchLimit) isReached(b *batch) bool {
 	return b.bytes >= l.bytes || b.largestGroup >= l.topicBytes || b.events >= l.events
 }
 
-// follow takes how long the commit of so many bytes has taken. A single slow one at most doubles a topic's share.
+// follow takes how long the commit of so many bytes has taken. One commit at most doubles a topic's share.
 func (l *batchLimit) follow(bytes int, commit time.Duration) {
 	commit = max(commit, time.Microsecond)
 	l.fastest = min(cmp.Or(l.fastest, commit), commit)
@@ -62,5 +87,6 @@ func (l *batchLimit) follow(bytes int, commit time.Duration) {
 	if carried >= l.bytes || growth < 1 || time.Since(l.setAt) > batchMemory {
 		l.bytes, l.setAt = carried, time.Now()
 	}
-	l.topicBytes = max(int(min(topicRate*commit.Seconds(), 2*float64(l.topicBytes))), minTopicBytes)
+	l.latency.add(commit)
+	l.topicBytes = max(int(min(topicRate*l.latency.least.Seconds(), 2*float64(l.topicBytes))), minTopicBytes)
 }

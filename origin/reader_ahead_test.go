@@ -306,6 +306,19 @@ func TestBatchShrinksOnASlowLink(t *testing.T) {
 	}
 }
 
+// At a single relay, a commit takes time in proportion to its size.
+func TestAReplayDoesNotRaiseItsTopicsShare(t *testing.T) {
+	const bytesPerSecond = topicRate / 4
+	l := new(Source).newBatchLimit()
+	l.follow(300, 50*time.Microsecond)
+	for range 100 {
+		l.follow(l.topicBytes, time.Duration(l.topicBytes)*time.Second/bytesPerSecond)
+	}
+	if l.topicBytes != minTopicBytes {
+		t.Errorf("the topic's share is %d bytes, want %d", l.topicBytes, minTopicBytes)
+	}
+}
+
 func TestTopicGetsLargeBatchesOnlyWhileCommitsAreSlow(t *testing.T) {
 	l := new(Source).newBatchLimit()
 	for _, c := range []struct {
@@ -313,8 +326,8 @@ func TestTopicGetsLargeBatchesOnlyWhileCommitsAreSlow(t *testing.T) {
 		times, want int
 	}{
 		{100 * time.Microsecond, 3, minTopicBytes},
-		{3 * time.Second, 1, 2 * minTopicBytes},
-		{100 * time.Millisecond, 7, 5 << 20},
+		{3 * time.Second, 1, minTopicBytes},
+		{100 * time.Millisecond, 8, 5 << 20},
 		{time.Millisecond, 1, minTopicBytes},
 	} {
 		for range c.times {
