@@ -104,6 +104,12 @@ func (s *Sum) Total(at LogSum) (crc, size uint32) {
 	return multiply(s.residue^at.residue, power(at.size)), s.size + uint32(at.size)
 }
 
+// Move continues at a place of another log. from and to are the sums of the two logs at the reader's places.
+func (s *Sum) Move(from, to LogSum) {
+	crc, size := s.Total(from)
+	*s = Sum{residue: multiply(crc, to.unit) ^ to.residue, size: size - uint32(to.size)}
+}
+
 // multiply multiplies modulo the polynomial. As in crc32.IEEE, the lowest bit is the highest power.
 func multiply(a, b uint32) uint32 {
 	var product uint32

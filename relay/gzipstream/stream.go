@@ -101,6 +101,20 @@ func (s *Stream) Lapped() {
 	s.loseSum()
 }
 
+// Move notes that the subscriber leaves one ring at a cursor, and continues in another. The sum stays known
+// if each ring has the events after its cursor.
+func (s *Stream) Move(sum *ringbuf.Sum, old *ringbuf.Ring, from ringbuf.Cursor, next *ringbuf.Ring, to ringbuf.Cursor) {
+	oldSum, hasOld := old.SumAt(from, int(s.heartbeats))
+	nextSum, hasNext := next.SumAt(to, 0)
+	if !hasOld || !hasNext {
+		s.Lapped()
+		return
+	}
+	sum.Move(oldSum, nextSum)
+	s.heartbeats = 0
+	s.setCommon(0)
+}
+
 // Next returns the next events of the log at c, and moves c behind them. It returns whole
 // events, as many as fit in max bytes, but at least one. If that one is longer than max, the
 // caller sends a part of it, and the rest before anything else. Or it restores s and c, and

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
+	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -211,6 +212,27 @@ func TestOnlyTheLimitOnTopicsBoundsTheFetchesOfOlderEvents(t *testing.T) {
 		visits.Wait()
 		if served.Load() != limit || fetches.Load() != limit {
 			t.Errorf("%d viewers were served with %d fetches, want %d of each", served.Load(), fetches.Load(), limit)
+		}
+	})
+}
+
+// The viewer has not read the newest events when the older ones replace the ring.
+func TestAGzipStreamThatIsBehindKeepsItsChecksum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOrigin(t, tickerLimits)
+		o.tick("t", 300)
+		time.Sleep(time.Second)
+		m := newMirror(t, "", []*site{o.through(func(req *http.Request) {
+			if strings.HasSuffix(req.URL.Path, "/t") && req.Header.Get(replication.StateFirstHeader) == "" {
+				time.Sleep(time.Second)
+			}
+		})})
+		m.delay = 2 * time.Second
+		time.AfterFunc(500*time.Millisecond, func() { o.tick("t", 7) })
+		got := m.answer(firstRequest{topic: "t", query: url.Values{"segment": {"10s"}}, gzip: true})
+		events := strings.Count(strings.Join(got.Lines, ""), "key: ")
+		if got.Encoding != "gzip" || got.Failure != "" || events != 7 {
+			t.Errorf("got %+v, want a complete gzip response with 7 events", got)
 		}
 	})
 }

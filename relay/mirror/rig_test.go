@@ -196,10 +196,17 @@ type pipeWriter struct {
 	gone    <-chan struct{} // ends a delayed write, which would outlast its test
 }
 
-func (w pipeWriter) Header() http.Header              { return w.header }
-func (w pipeWriter) WriteHeader(status int)           { w.respond(status) }
-func (w pipeWriter) Flush()                           { w.respond(http.StatusOK) }
-func (w pipeWriter) SetWriteDeadline(time.Time) error { return nil }
+func (w pipeWriter) Header() http.Header    { return w.header }
+func (w pipeWriter) WriteHeader(status int) { w.respond(status) }
+func (w pipeWriter) Flush()                 { w.respond(http.StatusOK) }
+
+// SetWriteDeadline heeds only a deadline in the past, with which the relay aborts a response.
+func (w pipeWriter) SetWriteDeadline(at time.Time) error {
+	if !at.IsZero() && at.Before(time.Now()) {
+		return w.CloseWithError(io.ErrUnexpectedEOF)
+	}
+	return nil
+}
 
 func (w pipeWriter) Write(p []byte) (int, error) {
 	w.Flush()

@@ -9,6 +9,11 @@ import (
 // An edge or a mirror can open a log at the state, and get the older events later. Meanwhile it serves
 // the viewers who do not need those. The others wait, and are told to retry rather than given a gap.
 
+// shortRingGrace is how long a ring keeps its events after one with the older events has replaced it. A gzip
+// stream that is behind needs them to carry its checksum over. The ring is smaller than its successor, and
+// does not count towards the memory limit meanwhile.
+const shortRingGrace = 5 * time.Second
+
 // LogLacksOlder is called before LogOpened if the events before the log are still to come.
 func (s *Set) LogLacksOlder(name string) { s.keep(name).lacksOlder.Store(true) }
 
@@ -23,7 +28,7 @@ func (s *Set) LogBackfilled(name string, ring *ringbuf.Ring) {
 	if log := t.log.Load(); ring != nil && t.complete.Load() {
 		t.visible.Store(max(t.visible.Load(), log.ring.Oldest().Seq()))
 		t.log.Store(log.next(ring, &redirect{ring: log.ring, extends: true}))
-		log.ring.Forget()
+		time.AfterFunc(shortRingGrace, func() { log.ring.Forget() })
 		t.weigh()
 	}
 	t.lacksOlder.Store(false)

@@ -70,13 +70,8 @@ func (s *Stream) gzipPlace() gzipPlace { return gzipPlace{s.readers[0].ring, s.p
 func (s *Stream) frameGzip(before gzipPlace, text []byte) []byte {
 	at, gzip := s.gzipPlace(), &s.plain.gzip
 	if at.ring != before.ring {
-		if before.ring != nil {
-			before.ring.StopDeflated()
-		}
-		at.ring.StartDeflated(s.set.config.Deflater, at.ring.Latest(), noWait)
-		s.makeRoomForPulses(at.ring)
-	}
-	if at != before {
+		s.moveGzip(before, at)
+	} else if at != before {
 		gzip.Lapped()
 	}
 	switch {
@@ -86,6 +81,18 @@ func (s *Stream) frameGzip(before gzipPlace, text []byte) []byte {
 		return gzip.Private(nil, s.sum, at.ring, at.cursor, text)
 	}
 	return nil
+}
+
+// moveGzip continues the stream in a ring that has replaced its own.
+func (s *Stream) moveGzip(from, to gzipPlace) {
+	to.ring.StartDeflated(s.set.config.Deflater, to.ring.Latest(), noWait)
+	s.makeRoomForPulses(to.ring)
+	if from.ring == nil {
+		s.plain.gzip.Lapped()
+		return
+	}
+	s.plain.gzip.Move(s.sum, from.ring, from.cursor, to.ring, to.cursor)
+	from.ring.StopDeflated()
 }
 
 func (s *Stream) closeGzip() {
