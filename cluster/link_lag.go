@@ -13,8 +13,9 @@ const (
 	// slowLinkLag is the lag from which a link is watched closely.
 	slowLinkLag = time.Second
 
-	// An edge skips a topic's events if they have waited for skipAge, or if more than skipBytes wait
-	// on its link and the topic has at least an equal share of them. skipBytes is the largest log.
+	// An edge skips a topic's events if they have waited for skipAge and the skipRule agrees, or if more
+	// than skipBytes wait on its link and the topic has at least an equal share of them.
+	// skipBytes is the largest log.
 	skipAge   = 8 * time.Second
 	skipBytes = 256 << 20
 )
@@ -43,11 +44,14 @@ func (ls *Links) lagFrom(name string) time.Duration {
 	return 0
 }
 
+// A skipRule is agree.Relay.MaySkip. It is called without a lock.
+type skipRule func(topic string, first uint64) bool
+
 // reviewQueues makes edges skip what has waited too long. It returns the lags of the other queues, by
 // relay and topic, and whether anything is late on a link, in either direction.
-func (ls *Links) reviewQueues() (queued map[string]map[string]time.Duration, isLate bool) {
+func (ls *Links) reviewQueues(maySkip skipRule) (queued map[string]map[string]time.Duration, isLate bool) {
 	for _, l := range ls.current() {
-		lags := l.reviewQueues()
+		lags := l.reviewQueues(maySkip)
 		if len(lags) > 0 {
 			if queued == nil {
 				queued = map[string]map[string]time.Duration{}
@@ -72,33 +76,57 @@ func (ls *Links) current() []*link {
 	return links
 }
 
-func (l *link) reviewQueues() (lags map[string]time.Duration) {
-	l.mu.Lock()
-	if len(l.queues.byLane)+len(l.skipping) == 0 {
-		l.mu.Unlock()
-		return nil
+func (l *link) reviewQueues(maySkip skipRule) map[string]time.Duration {
+	lags, overdue := l.inspectQueues()
+	for topic, first := range overdue {
+		if maySkip(topic, first) && l.skipFrom(topic, first) {
+			l.wire.reportSkip(topic)
+		}
 	}
-	lags = map[string]time.Duration{}
+	return lags
+}
+
+// inspectQueues returns, by topic, the queues' lags, and the first sequence of those that are worth skipping.
+func (l *link) inspectQueues() (lags map[string]time.Duration, overdue map[string]uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.queues.byLane)+len(l.skipping) == 0 {
+		return nil, nil
+	}
+	lags, overdue = map[string]time.Duration{}, map[string]uint64{}
 	now := time.Duration(l.age())
-	var skipped []string
 	for _, q := range l.queues.byLane {
 		if lag := now - q.messages[0].queued; lag >= leastQueueLag && !q.isBackfill {
 			lags[q.topic] = lag
 		}
-		since, bytes := l.queues.droppableEvents(q)
-		isWorthSkipping := now-since > skipAge && bytes > q.copied // else the next state would take longer than they do
-		if isWorthSkipping && l.skip(q) {
-			skipped = append(skipped, q.topic)
+		oldest, bytes := l.queues.droppableEvents(q)
+		isWorthSkipping := now-oldest.queued > skipAge && bytes > q.copied // else the next state would take longer than they do
+		if isWorthSkipping && l.canSkip(q.topic) {
+			overdue[q.topic] = oldest.first
 		}
 	}
 	for topic := range l.skipping {
 		lags[topic] = max(lags[topic], skipAge)
 	}
-	l.mu.Unlock()
-	for _, topic := range skipped {
-		l.wire.reportSkip(topic)
+	return lags, overdue
+}
+
+// skipFrom is skip, unless the event with that sequence has been sent meanwhile.
+func (l *link) skipFrom(topic string, first uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q := l.queues.byLane[lane{topic: topic}]
+	if q == nil {
+		return false
 	}
-	return lags
+	oldest, _ := l.queues.droppableEvents(q)
+	return oldest.first == first && l.skip(q)
+}
+
+// canSkip reports whether the peer can skip a log. The cluster's own logs are never skipped: they have no
+// state that could stand in for their entries.
+func (l *link) canSkip(log string) bool {
+	return IsTopic(log) && l.wire.route.isToEdge() && l.wire.features&agree.FeatureSkipping != 0
 }
 
 // exceedsBound reports whether a queue must be dropped to bound the link's memory. The caller holds mu.
@@ -107,10 +135,9 @@ func (l *link) exceedsBound(q *topicQueue) bool {
 }
 
 // skip drops a topic's events until the protocol has told the peer, and reports whether the peer can
-// skip. If so, the caller must call wire.reportSkip once it has released mu. The cluster's own logs are
-// never skipped: they have no state that could stand in for their entries.
+// skip. If so, the caller must call wire.reportSkip once it has released mu.
 func (l *link) skip(q *topicQueue) bool {
-	if !IsTopic(q.topic) || !l.wire.route.isToEdge() || l.wire.features&agree.FeatureSkipping == 0 {
+	if !l.canSkip(q.topic) {
 		return false
 	}
 	if l.skipping == nil {

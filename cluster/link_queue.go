@@ -47,6 +47,20 @@ type queuedMessage struct {
 	text     []byte // not sent yet
 	priority agree.Priority
 	queued   time.Duration // the link's age
+	first    uint64        // see firstSequence
+}
+
+// firstSequence returns the sequence of the first event in a message to a follower, or else of the next
+// one. It is 0 for a message without PriorityEvents.
+func firstSequence(m agree.Message) uint64 {
+	events, ok := m.(agree.Entries)
+	switch {
+	case !ok:
+		return 0
+	case len(events.Entries) == 0:
+		return events.Visible + 1
+	}
+	return events.Entries[0].Seq
 }
 
 // has reports whether a message waits in a lane.
@@ -169,14 +183,14 @@ func (qs *topicQueues) drop(l lane, priority agree.Priority) {
 	qs.unblock() // it may have been this queue's turn
 }
 
-// droppableEvents returns when the oldest events were queued that drop would remove, and the bytes of all.
-func (qs *topicQueues) droppableEvents(q *topicQueue) (queued time.Duration, bytes int) {
+// droppableEvents returns the oldest message with events that drop would remove, and the bytes of all.
+func (qs *topicQueues) droppableEvents(q *topicQueue) (oldest queuedMessage, bytes int) {
 	for i, m := range slices.Backward(q.messages) {
 		if m.priority == agree.PriorityEvents && (i > 0 || q != qs.parted) {
-			queued, bytes = m.queued, bytes+len(m.text)
+			oldest, bytes = m, bytes+len(m.text)
 		}
 	}
-	return queued, bytes
+	return oldest, bytes
 }
 
 // byFinish is a heap.

@@ -142,6 +142,7 @@ func TestQueuesKeepEachTopicsOrder(t *testing.T) {
 
 // An edge of an earlier release cannot skip, and keeps all its events.
 func TestOnlyEdgesThatCanSkipDo(t *testing.T) {
+	always := func(string, uint64) bool { return true }
 	for _, x := range []struct {
 		name          string
 		isEdge, skips bool
@@ -158,11 +159,11 @@ func TestOnlyEdgesThatCanSkipDo(t *testing.T) {
 			events := agree.Entries{Topic: "t", Entries: []agree.Entry{{Body: make([]byte, 2*fairPart)}}}
 			l.queue(events)
 			time.Sleep(skipAge)
-			if l.reviewQueues(); skipped {
+			if l.reviewQueues(always); skipped {
 				t.Errorf("%s skips after %v", x.name, skipAge)
 			}
 			time.Sleep(pingEvery)
-			lags := l.reviewQueues()
+			lags := l.reviewQueues(always)
 			l.queue(events)
 			if isEmpty := l.queues.bytes == 0; skipped != x.skips || isEmpty != x.skips || lags["t"] < skipAge {
 				t.Errorf("%s skips: %v, has %d bytes queued, and a lag of %v", x.name, skipped, l.queues.bytes, lags["t"])

@@ -121,7 +121,7 @@ func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 	if !isKept {
 		text = bytes.Clone(text) // the buffer may be much larger
 	}
-	q := l.queues.add(own, queuedMessage{text, priority, queued})
+	q := l.queues.add(own, queuedMessage{text, priority, queued, firstSequence(m)})
 	return isKept, priority == agree.PriorityEvents && l.exceedsBound(q) && l.skip(q)
 }
 

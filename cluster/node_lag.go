@@ -71,7 +71,7 @@ func (n *Node) watchLag(ctx context.Context) error {
 			return nil
 		case <-timer.C:
 		}
-		queued, isLate := n.links.reviewQueues()
+		queued, isLate := n.links.reviewQueues(n.maySkip)
 		if n.lag.isActive.Swap(false) || isLate {
 			n.post(func() {
 				isReporting := n.relay.ReportLag(n.now, queued)
@@ -85,6 +85,13 @@ func (n *Node) watchLag(ctx context.Context) error {
 		}
 		timer.Reset(untilPing())
 	}
+}
+
+// maySkip is the links' skipRule.
+func (n *Node) maySkip(topic string, first uint64) bool {
+	n.relayMu.Lock()
+	defer n.relayMu.Unlock()
+	return n.running && n.relay.MaySkip(topic, first)
 }
 
 // count updates the metrics and the log, and reports whether it must be called again.

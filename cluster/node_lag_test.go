@@ -469,3 +469,34 @@ func TestAnEdgeCatchesUpBehindALargeState(t *testing.T) {
 		}
 	})
 }
+
+// Each burst takes far longer than skipAge. The log holds the first, but not the second.
+func TestAnEdgeSkipsEventsWithoutKeysOnlyOnceTheyAreEvicted(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *farWorld) {
+		notify := func(events int) {
+			for range events / 100 {
+				entries := w.quotes(100, 1)
+				for i := range entries {
+					entries[i].Body = bytes.TrimPrefix(entries[i].Body, []byte("key: k0\n"))
+				}
+				w.commit(t, "t", entries)
+			}
+		}
+		notify(100)
+		for _, edge := range w.edges {
+			edge.await(t, "t")
+		}
+		w.net.Throttle(hubNames, edgeNames, 15_000)
+		for _, burst := range []struct{ events, skips, head int }{{3000, 0, 3100}, {8000, 1, 11_100}} {
+			notify(burst.events)
+			time.Sleep(40 * time.Second)
+			for _, edge := range w.edges {
+				log, _ := edge.logs.log("t")
+				skips := int(testutil.ToFloat64(edge.lag.skips))
+				if skips != burst.skips || int(log.Head().Seq) != burst.head {
+					t.Errorf("%s is at %v after %d skips, want %+v", edge.Name, log.Head(), skips, burst)
+				}
+			}
+		}
+	})
+}

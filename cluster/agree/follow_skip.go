@@ -53,3 +53,15 @@ func (l *Log) copyFromState(f Follow) Copy {
 	}
 	return c
 }
+
+// MaySkip reports whether a link may drop a topic's events from a sequence on because they are late. No
+// state stands in for the events of a topic without keys, so they wait for as long as this log has them.
+func (r *Relay) MaySkip(name string, first uint64) bool {
+	t := r.topics[name]
+	if t == nil {
+		return true
+	}
+	l := t.target()
+	hasKeys := l.ring != nil && l.ring.HasKeys()
+	return hasKeys || first <= l.base
+}
