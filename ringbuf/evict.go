@@ -46,6 +46,9 @@ func (r *Ring) evict() {
 		}
 		keys.evict(oldest, func() Event { return s.event(i, v.lineage.at(oldest)) })
 	}
+	if r.followsSkip.Load() {
+		r.followsSkip.Store(false)
+	}
 	r.oldest.Store(oldest + 1)
 	r.bytes.Add(-int64(size))
 }

@@ -34,6 +34,7 @@ var messages = [...]message{
 		c.fields(&m.Topic, &m.Copy, &m.Owner, &m.Epoch, &m.Goal, &m.Tail, &m.Serial)
 		c.optional(tagInParts, &m.InParts)
 		c.optional(tagHasOlder, &m.HasOlder)
+		c.optional(tagSkippedUpTo, &m.SkippedUpTo)
 	}),
 	3: of(func(c *coder, m *Entries) { c.fields(&m.Topic, &m.Entries, &m.Notes, &m.Visible, &m.Ended) }),
 	4: of(func(c *coder, m *Unfollow) { c.fields(&m.Topic) }),

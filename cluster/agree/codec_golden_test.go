@@ -104,3 +104,10 @@ func TestGoldenProtocol2(t *testing.T) {
 		}
 	}
 }
+
+// The field that release 0.8.0 adds.
+func TestGoldenSkip(t *testing.T) {
+	if seen := checkGolden(t, "testdata/protocol2-skip.jsonl", Protocol2); len(seen) == 0 {
+		t.Error("the file is empty")
+	}
+}

@@ -181,12 +181,7 @@ func (r *Relay) onBegin(t *topic, from string, m Begin) {
 	t.goal, t.rerouteUpTo = m.Goal, max(t.rerouteUpTo, m.Tail)
 	r.checkCopy(t, from, &m.Copy)
 	r.receive(t, m.Copy)
-	if m.HasOlder || r.skipping[t.name] && m.Copy.Anew {
-		t.target().isShort = true
-	}
-	if m.HasOlder {
-		put(&r.backfills, t.name, &backfill{upTo: t.log.position(t.log.base)})
-	}
+	r.noteMissingOlder(t, m)
 	delete(r.skipping, t.name)
 	r.announceOwner(t, t.knownOwner, t.knownEpoch)
 	r.onVisible(t, min(m.Copy.Base, m.Goal))

@@ -14,10 +14,11 @@ const (
 	// request: it fits into a new connection's first round trip.
 	olderPartBytes = 16 << 10
 
-	tagStateFirst tag = 30 // Follow.StateFirst
-	tagSkip       tag = 31 // Follow.Skip, Reset.Skip
-	tagHasOlder   tag = 32 // Begin.HasOlder
-	tagShortUpTo  tag = 33 // Have.ShortUpTo
+	tagStateFirst  tag = 30 // Follow.StateFirst
+	tagSkip        tag = 31 // Follow.Skip, Reset.Skip
+	tagHasOlder    tag = 32 // Begin.HasOlder
+	tagShortUpTo   tag = 33 // Have.ShortUpTo
+	tagSkippedUpTo tag = 34 // Begin.SkippedUpTo
 )
 
 type (
@@ -53,12 +54,30 @@ type backfill struct {
 	serial  uint64   // of the Follow under which they were asked for; 0: they were not
 	entries []Entry
 	last    *olderEvents // nil: more parts follow
+
+	skippedUpTo uint64 // of the parent's Begin
 }
 
 // wantsStateFirst reports whether this relay may begin a topic without its older events.
 func (r *Relay) wantsStateFirst(t *topic) bool {
 	isNew := t.log.blank() && !t.opened && t.staged == nil && t.damage == nil
 	return r.cfg.StateFirst && r.self().Role == Edge && isNew && !t.pinned && !isInternal(t.name)
+}
+
+// noteMissingOlder records which older events a log lacks after its parent's Begin, and whether they will come.
+func (r *Relay) noteMissingOlder(t *topic, m Begin) {
+	l := t.target()
+	l.noteSkip(m.SkippedUpTo)
+	if r.skipping[t.name] && m.Copy.Anew {
+		l.noteSkip(m.Copy.Base)
+	}
+	if m.HasOlder {
+		l.isShort = true
+		put(&r.backfills, t.name, &backfill{upTo: t.log.position(t.log.base)})
+	}
+	if b := r.backfills[t.name]; b != nil {
+		b.skippedUpTo = m.SkippedUpTo
+	}
 }
 
 // isWorthDeferring reports whether the state alone is much less than the whole log. The older events
@@ -127,13 +146,14 @@ func (r *Relay) advanceBackfill(t *topic) {
 	case !r.supports(t.up.parent, FeatureSkipping):
 		r.endBackfill(t, nil)
 	case b.serial != t.up.serial:
-		*b = backfill{upTo: b.upTo, serial: t.up.serial}
+		*b = backfill{upTo: b.upTo, serial: t.up.serial, skippedUpTo: b.skippedUpTo}
 		r.send(t.up.parent, olderRequest{Topic(t.name), b.serial, b.upTo.Seq})
 	case b.last == nil || l.visible < b.last.Goal:
 	case !l.isPrecededBy(b.last.Copy.Base, b.entries):
 		r.endBackfill(t, nil)
 	default:
 		t.log = l.rebuild(&b.last.Copy, append(b.entries, l.after(l.base, l.head())...))
+		t.log.noteSkip(b.skippedUpTo)
 		r.endBackfill(t, t.log.ring)
 	}
 }

@@ -117,3 +117,27 @@ func TestNoBackfillUnlessItIsHeeded(t *testing.T) {
 	s.want("the edge's role", s.relays["e"].topics[s.topic].role.String(), standby.String())
 	s.wantState("j=1 k=7")
 }
+
+// The second edge comes after the skip. It gets the first one's log whole, or the state first.
+func TestASkipMarksTheLogAndItsCopies(t *testing.T) {
+	for _, since := range []string{"k=8", "k=8 k=9 k=10 k=11 k=12 k=13"} {
+		s := newEdgeScenario(t, "ab", "ef")
+		s.region = map[string]string{"e": "far", "f": "far"}
+		s.split("abef")
+		edges := Regional(s.topic, "far", s.members("abef"))
+		first, second := edges[0].Name, edges[1].Name
+		s.open(first)
+		if s.log(first).ring.FollowsSkip() {
+			t.Error("the log is marked before any skip")
+		}
+		s.skipAt(first, "k=7")
+		s.publish("a", since)
+		s.open(second)
+		for _, edge := range []string{first, second} {
+			s.want("the log at "+edge, s.kept(edge), since)
+			if !s.log(edge).ring.FollowsSkip() {
+				t.Errorf("the log %q at %s is not marked", since, edge)
+			}
+		}
+	}
+}

@@ -14,7 +14,7 @@ import (
 //	     ◄──Begin─────────            the state in one message, which needs no later event to be shown
 //
 // So each attempt shows newer values, however slow the link is. The edge does not fetch the events
-// that it has skipped.
+// that it has skipped. It marks its ring instead, so that a viewer who asks for them gets a gap.
 
 // skipPatience is how long an edge that skips waits for its region's parent, which skips too. Asking
 // the owner instead would put the topic on the slow path twice.
@@ -64,4 +64,20 @@ func (r *Relay) MaySkip(name string, first uint64) bool {
 	l := t.target()
 	hasKeys := l.ring != nil && l.ring.HasKeys()
 	return hasKeys || first <= l.base
+}
+
+// noteSkip marks the log if it begins where this relay or its parent has skipped to; 0: nowhere.
+func (l *Log) noteSkip(upTo uint64) {
+	if upTo > 0 && upTo == l.base {
+		l.isShort = true
+		l.visibleRing().MarkSkip()
+	}
+}
+
+// skippedUpTo returns Begin.SkippedUpTo.
+func (l *Log) skippedUpTo() uint64 {
+	if l.ring != nil && l.ring.FollowsSkip() {
+		return l.base
+	}
+	return 0
 }

@@ -49,6 +49,8 @@ type (
 
 		InParts  bool // the Copy lacks its state: see NextState
 		HasOlder bool // the parent has events before the Copy, or waits for them
+
+		SkippedUpTo uint64 // the parent's log begins after this event because of a skip; 0: it does not
 	}
 	// Entries are the next ones. The parent shows everything up to Visible.
 	Entries struct {

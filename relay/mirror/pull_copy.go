@@ -168,6 +168,9 @@ func (c *topicCopy) restore(checkpoint *replication.Checkpoint) error {
 	c.events, c.status, c.hasOlder = nil, checkpoint.Status, checkpoint.HasOlder
 	c.ring = ringbuf.New(c.status.Limits, checkpoint.Base, checkpoint.Branches...)
 	c.ring.Restore(state)
+	if checkpoint.FollowsSkip {
+		c.ring.MarkSkip()
+	}
 	err := appendEvents(c.ring, log)
 	if checkpoint.LastEvent != 0 { // some of those events may be expiries
 		c.ring.SetLastEvent(time.UnixMilli(checkpoint.LastEvent))

@@ -236,6 +236,9 @@ func (p *Pending) Finish() error {
 		}
 	}
 	p.finishSnapshot(b)
+	if p.asksForSkipped(b) {
+		b.gap = gapEvicted
+	}
 	switch {
 	case b.catchup != nil || b.archive != nil || b.hasState(p.from):
 	case b.gap == "":

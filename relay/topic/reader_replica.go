@@ -308,5 +308,6 @@ func (r *reader) checkpoint(base ringbuf.Cursor) replication.Checkpoint {
 		Base: r.ring.Before(base), Branches: r.ring.Branches(base),
 		Changed: c.Changed, Horizon: c.Horizon, Status: r.replicaStatus(),
 		LastEvent: c.LastEvent, HasOlder: r.replica.copy.hasOlder,
+		FollowsSkip: r.ring.FollowsSkip() && base == r.ring.Oldest(),
 	}
 }

@@ -128,7 +128,9 @@ func (r *reader) skipToHead(b *batch) readResult {
 		}
 		frames = replication.AppendEvent(frames, &e)
 	}
-	frames = append(frames, replication.JSON(replication.KindCheckpoint, r.checkpoint(base))...)
+	checkpoint := r.checkpoint(base)
+	checkpoint.FollowsSkip = true
+	frames = append(frames, replication.JSON(replication.KindCheckpoint, checkpoint)...)
 	if r.isStale() {
 		return readAgain
 	}

@@ -82,7 +82,8 @@ type Checkpoint struct {
 
 	LastEvent int64 `json:",omitempty"` // see ringbuf.Checkpoint
 
-	HasOlder bool `json:",omitempty"` // a request without StateFirstHeader may get events before Base
+	HasOlder    bool `json:",omitempty"` // a request without StateFirstHeader may get events before Base
+	FollowsSkip bool `json:",omitempty"` // see ringbuf.Ring.FollowsSkip
 }
 
 // A Status is what a topic has besides events.

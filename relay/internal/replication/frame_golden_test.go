@@ -69,6 +69,11 @@ func TestGoldenPulse(t *testing.T) {
 	checkGoldenJSON[Pulse](t, payload)
 }
 
+// The member that release 0.8.0 adds.
+func TestGoldenSkip(t *testing.T) {
+	checkGoldenJSON[Checkpoint](t, []byte(`{"FollowsSkip":true}`))
+}
+
 func checkGoldenJSON[T Checkpoint | Status | Route | Pulse | uint64](t *testing.T, payload []byte) {
 	var value T
 	if err := json.Unmarshal(payload, &value); err != nil {
