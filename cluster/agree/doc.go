@@ -52,7 +52,7 @@
 //
 // The edge continues that copy with the events that it has got meanwhile, and shows the result in place of its
 // log. Until then, subscribers who need the older events wait ([Backfill]). It gives them up once its own log
-// evicts, and asks again if its parent changes.
+// evicts, and asks again if its parent changes, or after a restart.
 //
 // To takeovers and merges, such a log is one with evicted events. A candidate only takes care to fetch the older
 // events first, if another relay has them. Relays that may own topics always copy the whole log, and so does an

@@ -60,8 +60,8 @@ type backfill struct {
 
 // wantsStateFirst reports whether this relay may begin a topic without its older events.
 func (r *Relay) wantsStateFirst(t *topic) bool {
-	isNew := t.log.blank() && !t.opened && t.staged == nil && t.damage == nil
-	return r.cfg.StateFirst && r.self().Role == Edge && isNew && !t.pinned && !isInternal(t.name)
+	isNew := t.log.blank() && !t.opened && t.staged == nil
+	return isNew && r.takesOlderLater(t)
 }
 
 // noteMissingOlder records which older events a log lacks after its parent's Begin, and whether they will come.
@@ -73,11 +73,25 @@ func (r *Relay) noteMissingOlder(t *topic, m Begin) {
 	}
 	if m.HasOlder {
 		l.isShort = true
+	}
+	if m.HasOlder || r.mayHaveRestoredShort(t, m) {
 		put(&r.backfills, t.name, &backfill{upTo: t.log.position(t.log.base)})
 	}
 	if b := r.backfills[t.name]; b != nil {
 		b.skippedUpTo = m.SkippedUpTo
 	}
+}
+
+// mayHaveRestoredShort reports whether an edge continues a log from its disk that may lack older events. The
+// history does not say why a log begins where it does, so the edge asks. Its parent usually has none to send.
+func (r *Relay) mayHaveRestoredShort(t *topic, m Begin) bool {
+	continuesDisk := !t.opened && !m.Copy.Anew && t.staged == nil
+	return continuesDisk && t.log.base > 0 && r.takesOlderLater(t)
+}
+
+// takesOlderLater reports whether this relay can put older events before a topic's log.
+func (r *Relay) takesOlderLater(t *topic) bool {
+	return r.cfg.StateFirst && r.self().Role == Edge && t.damage == nil && !t.pinned && !isInternal(t.name)
 }
 
 // isWorthDeferring reports whether the state alone is much less than the whole log. The older events

@@ -141,3 +141,26 @@ func TestASkipMarksTheLogAndItsCopies(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEdgeCompletesAShortLogFromItsDisk(t *testing.T) {
+	for _, hasSkipped := range []bool{false, true} {
+		s := newEdgeScenario(t, "ab", "e")
+		s.loses = isOlderEvents
+		s.open("e")
+		if hasSkipped {
+			s.skipAt("e", "j=1")
+		}
+		s.publish("a", "k=7")
+		s.connect("ab", "e")
+		s.start("e")
+		s.relays["e"].cfg.StateFirst = true
+		if s.log("e").base < 6 {
+			t.Fatalf("the disk has %q, want a short log", s.kept("e"))
+		}
+		s.loses = nil
+		s.connect("abe")
+		s.open("e")
+		s.publish("a", "k=8")
+		s.want("the edge's log", s.kept("e"), s.kept("a"))
+	}
+}

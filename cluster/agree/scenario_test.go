@@ -109,7 +109,7 @@ func (s *scenario) start(name string) {
 	s.ticket++
 	r := New(Config{Name: name, Nonce: uint32(s.ticket), History: true, Rules: &ringbuf.Rules{Default: s.rule}})
 	s.disks[name].restore(r, s.clock(name))
-	r.View(s.clock(name), membersOf(name))
+	r.View(s.clock(name), s.members(name))
 	s.relays[name], s.side[name] = r, name
 }
 
