@@ -258,8 +258,8 @@ $(BIN)/apidiff:
 $(BIN)/bun: | packages
 	@npm install --prefix $@.npm --no-save --silent --no-audit --no-fund $(BUN) && ln -sf bun.npm/node_modules/.bin/bun $@
 
-# The last release, 0.6.0. A source archive lacks its commit, and then compares without it.
-LAST_RELEASE := 874ad2ce
+# The last release, 0.7.0. A source archive lacks its commit, and then compares without it.
+LAST_RELEASE := aae7bb8e
 $(BIN)/freshet-release: Makefile
 	@if git cat-file -e '$(LAST_RELEASE)^{commit}' 2>/dev/null; then \
 		source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $(LAST_RELEASE) | tar -x -C "$$source" && \

@@ -65,6 +65,15 @@ func TestGoldenRecordsWithPresence(t *testing.T) {
 	}
 }
 
+// The same for release 0.7.0, whose presence says that a single relay wrote it.
+func TestGoldenRecordsOfASingleRelay(t *testing.T) {
+	const folder = "testdata/aae7bb8e/history"
+	checkSideFiles(t, folder, 7)
+	if presence, _ := readPresence(folder); presence == nil || isMembersPresence(presence) {
+		t.Errorf("the file presence reads as %x, want a single relay's", presence)
+	}
+}
+
 // A relay of 0.3.0 wrote this history during a partition and the merge of its five topics.
 func TestGoldenRecordsAfterAMerge(t *testing.T) {
 	merged := map[agree.Topic]bool{}

@@ -73,7 +73,7 @@ var updateGolden = flag.Bool("golden.update", false, "rewrite testdata/protocol2
 
 // The codecs of these releases wrote the files. They never change.
 func TestGoldenRelease2(t *testing.T) {
-	for _, release := range []string{"0.2.0", "0.3.0"} {
+	for _, release := range []string{"0.2.0", "0.3.0", "0.7.0"} {
 		if seen := checkGolden(t, "testdata/protocol2-"+release+".jsonl", Protocol2); len(seen) == 0 {
 			t.Errorf("the file of %s is empty", release)
 		}

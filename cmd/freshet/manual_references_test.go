@@ -9,7 +9,7 @@ import (
 )
 
 // namedByReleases is what the messages, alerts, charts, unit files, configuration files, clients and
-// READMEs of releases 0.1.0 to 0.6.0 name. They stay installed, so never remove a line.
+// READMEs of releases 0.1.0 to 0.7.0 name. They stay installed, so never remove a line.
 var namedByReleases = []string{
 	"cmd/freshet/internal/conform/README.md#testing-a-client",
 	"cmd/freshet/internal/conform/README.md#the-delta-format",
@@ -27,11 +27,13 @@ var namedByReleases = []string{
 	"docs/operations/proxies.md",
 	"docs/operations/regions.md",
 	"docs/operations/runbook.md",
+	"docs/operations/troubleshooting.md",
 	"docs/operations/upgrading.md#compatibility",
 	"docs/performance.md",
 	"docs/reference/admin.md",
 	"docs/reference/app-clients.md",
 	"docs/reference/deltas.md",
+	"docs/reference/edge-cases.md",
 	"docs/reference/guarantees.md",
 	"docs/reference/http-api.md",
 	"docs/reference/limits.md",
@@ -45,7 +47,9 @@ var namedByReleases = []string{
 	"runbook.md#freshetcertificatereloadfailed",
 	"runbook.md#freshetclusterdivided",
 	"runbook.md#freshetclusterdown",
+	"runbook.md#freshetdeliverieslate",
 	"runbook.md#fresheteventslate",
+	"runbook.md#freshetfeedbehind",
 	"runbook.md#freshetfeeddown",
 	"runbook.md#freshetfeedsdiffer",
 	"runbook.md#freshetfeedsilent",
@@ -54,7 +58,9 @@ var namedByReleases = []string{
 	"runbook.md#freshetmirrorcutoff",
 	"runbook.md#freshetmirrortopicsdisconnected",
 	"runbook.md#freshetnearlyfull",
+	"runbook.md#freshetoriginlate",
 	"runbook.md#freshetpublishingfails",
+	"runbook.md#freshetrelaybehind",
 	"runbook.md#freshetrelaynotready",
 	"runbook.md#freshetreloadfailed",
 	"runbook.md#freshetsettingsdiffer",

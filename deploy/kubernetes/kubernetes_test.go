@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// previousRelease is the commit of release 0.6.0.
-const previousRelease = "874ad2ce"
+// previousRelease is the commit of release 0.7.0.
+const previousRelease = "aae7bb8e"
 
 func TestOperations(t *testing.T) {
 	n := newNamespace(t)
@@ -69,12 +69,12 @@ func TestUpgrade(t *testing.T) {
 	n := newNamespace(t)
 	r := &release{namespace: n, chart: exportChart(t, previousRelease), image: *oldImage}
 	if r.image == "" {
-		t.Log("OLD_IMAGE is not set: this upgrades the chart of 0.6.0, but not its relays")
+		t.Log("OLD_IMAGE is not set: this upgrades the chart of 0.7.0, but not its relays")
 		r.image = *image
 	}
 	r.apply()
 	traffic := startTraffic(n)
-	traffic.during("upgrade from 0.6.0", func() {
+	traffic.during("upgrade from 0.7.0", func() {
 		r.chart, r.image = exportChart(t, ""), *image
 		r.apply("requireAdminToken=true")
 		r.awaitRelays(3)

@@ -17,7 +17,7 @@ import (
 var (
 	kubeContext = flag.String("context", "", "the kubeconfig context of the cluster; there is no default")
 	image       = flag.String("image", "", "this checkout's image, as the cluster pulls it")
-	oldImage    = flag.String("old-image", "", "the image of release 0.6.0")
+	oldImage    = flag.String("old-image", "", "the image of release 0.7.0")
 	hostNetwork = flag.Bool("host-network", false, "run the clients in their node's network, where pods cannot reach Services")
 	kubectl     = flag.String("kubectl", "kubectl", "the command, perhaps of several words")
 	helm        = flag.String("helm", "helm", "the command, perhaps of several words")

@@ -38,6 +38,7 @@ var releases = []release{
 	newRelease("0.4.0", "f1004a0"),
 	newRelease("0.5.0", "7bcaf6c8"),
 	newRelease("0.6.0", "874ad2ce"),
+	newRelease("0.7.0", "aae7bb8e"),
 }
 
 func newRelease(number, commit string) release {

@@ -20,6 +20,30 @@ func TestGoldenFrames(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stream.Close()
+	seen := checkGoldenStream(t, stream)
+	if want := map[Kind]bool{KindCopy: true, KindEvent: true, KindCheckpoint: true, KindStatus: true, KindPartial: true, KindRoute: true}; !maps.Equal(seen, want) {
+		t.Errorf("the stream has the kinds %v, want %v", seen, want)
+	}
+}
+
+// Release 0.7.0 sent these bytes for a request with StateFirstHeader and DeflateHeader.
+func TestGoldenStateFirst(t *testing.T) {
+	groups, err := os.ReadFile("testdata/mirror.v1-state-first")
+	if err != nil {
+		t.Fatal(err)
+	}
+	frames, err := io.ReadAll(NewInflater(bytes.NewReader(groups)))
+	if err != nil || !bytes.Contains(frames, []byte(`"HasOlder":true`)) {
+		t.Fatalf("got %q and %v, want a copy without its older events", frames, err)
+	}
+	seen := checkGoldenStream(t, bytes.NewReader(frames))
+	if want := map[Kind]bool{KindCopy: true, KindEvent: true, KindCheckpoint: true, KindStatus: true}; !maps.Equal(seen, want) {
+		t.Errorf("the stream has the kinds %v, want %v", seen, want)
+	}
+}
+
+// checkGoldenStream decodes and encodes each frame, and returns their kinds.
+func checkGoldenStream(t *testing.T, stream io.Reader) map[Kind]bool {
 	seen := map[Kind]bool{}
 	for {
 		kind, payload, err := Read(stream)
@@ -45,9 +69,7 @@ func TestGoldenFrames(t *testing.T) {
 			checkGoldenJSON[Route](t, payload)
 		}
 	}
-	if want := map[Kind]bool{KindCopy: true, KindEvent: true, KindCheckpoint: true, KindStatus: true, KindPartial: true, KindRoute: true}; !maps.Equal(seen, want) {
-		t.Errorf("the stream has the kinds %v, want %v", seen, want)
-	}
+	return seen
 }
 
 // The members and the frame that release 0.4.0 adds.
