@@ -32,7 +32,8 @@ func sharingWarnings(i int, feeds []config.Feed) (warnings []string) {
 // sharesKeys reports whether a feed that removes vanished keys cannot tell its own from another feed's.
 func sharesKeys(i int, feeds []config.Feed) bool {
 	feed := feeds[i]
-	removes := feed.Poll > 0 || feed.Snapshot != "" || strings.Contains(feed.Transform, "snapshot")
+	hasSnapshots := feed.Snapshot != "" || feed.SnapshotURL != "" || strings.Contains(feed.Transform, "snapshot")
+	removes := feed.Poll > 0 || hasSnapshots
 	knowsItsKeys := feed.Poll > 0 && feed.Demand.On()
 	if !removes || knowsItsKeys || keyPattern(feed) == "" {
 		return false
