@@ -16,6 +16,7 @@ import (
 type optionals struct {
 	repeats  repeatingSink
 	recorder recordingSink
+	repairs  repairsSink
 	silence  silenceKeeper
 	replica  replicaStore
 	doubts   doubtingStore
@@ -32,6 +33,7 @@ func (s *Source) setUpOptionals() {
 	o := &s.optional
 	o.repeats, _ = s.Sink.(repeatingSink)
 	o.recorder, _ = s.Sink.(recordingSink)
+	o.repairs, _ = s.Sink.(repairsSink)
 	o.silence, _ = s.Log.(silenceKeeper)
 	o.replica, _ = s.Store.(replicaStore)
 	o.doubts, _ = s.Store.(doubtingStore)
@@ -59,6 +61,11 @@ type recordingSink interface {
 	Record(topic string, message *sse.Event, outputs []Output)
 	// Forget is called when Login.Redact is about to lose secrets that earlier messages may quote.
 	Forget()
+}
+
+type repairsSink interface {
+	// SetSnapshotFailure says why the SnapshotURL has not made the state whole, without secrets; "" = it has.
+	SetSnapshotFailure(failure string)
 }
 
 // A silenceKeeper is a Log that keeps the EventTimeout of a Template's topics for another Source. It takes

@@ -17,8 +17,8 @@ import (
 //	loss ─▶ request ─┬─ a response within repairWait ─▶ a gap that outdates no value ─┐
 //	                 └─ none so far ──────────────────▶ an ordinary gap ─▶ a response ┴─▶ commit the differences
 //
-// and repeats the request once, since a cache may have answered. The stream goes on meanwhile, and wins: a response
-// changes no key that the stream has set or removed since the loss.
+// and rechecks twice, since a lagging replica or a cache may have answered. The stream goes on meanwhile, and wins: a
+// response changes no key that the stream has set or removed since the loss.
 //
 // Between a gap that outdates no value and the differences, old values have no mark. So the pull saves no place
 // meanwhile, and a successor finds the loss again. Since an origin may not repeat its own gap, a successor also
@@ -28,9 +28,11 @@ import (
 
 const (
 	repairWait = 2 * time.Second // how long the stream waits for a response
-	// recheckAfter is the time until the repeated request. Many servers end a stream after 30 s, and the
-	// request after that gap must not have to wait for its turn.
-	recheckAfter = 32 * time.Second
+
+	// The times from a request to its two rechecks. Many servers end a stream after 30 s, and the request
+	// after that gap then saves the second.
+	earlyRecheckAfter = 5 * time.Second
+	recheckAfter      = 32 * time.Second
 )
 
 // A repair is what a pull knows about the losses that a response is to mend. It is nil without a SnapshotURL.
@@ -44,6 +46,7 @@ type repair struct {
 	response *response // it counts, and is not committed yet; nil = none
 
 	stage       repairStage
+	committed   int    // responses since the last loss
 	round       uint64 // of the last gap that outdated no value
 	isApplying  bool
 	isResending bool // repeats are being published again; see yieldToResponse
@@ -101,6 +104,7 @@ func (r *repair) noteLoss(topic string, at time.Time) {
 	r.lost.add(topic)
 	r.streamed.forget(topic)
 	r.lostAt = later(r.lostAt, at)
+	r.committed = 0
 	if r.response != nil && r.response.madeAt.Before(r.lostAt) {
 		r.response = nil
 	}
@@ -140,6 +144,12 @@ func (p *pull) repairLoss(ctx context.Context, topic string, h hole) (isRepaired
 		r.stage = deciding
 	}
 	if !p.awaitResponse(ctx) {
+		return false, nil
+	}
+	if p.omitsHeldKeys(ctx) {
+		if r.stage == unmarked { // followRepair must mark the topics of the earlier loss too
+			r.response = nil
+		}
 		return false, nil
 	}
 	r.stage, r.round = unmarked, p.losses.round
@@ -204,6 +214,7 @@ func (p *pull) startRepair(ctx context.Context) error {
 	if r == nil || r.hasStarted {
 		return nil
 	}
+	p.source.recordRepair(nil)
 	topics := p.storedTopics(ctx, false)
 	states, err := p.currentStates(ctx, topics)
 	if err != nil {

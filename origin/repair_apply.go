@@ -35,7 +35,7 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 	isWhole := len(lacking) == 0
 	var emptied []string // partial topics that have no key, and no event to say that they are complete
 	for i, topic := range topics {
-		isComplete, err := p.reconcileLost(ctx, topic, items[topic], states[i], lossy.has(topic))
+		isComplete, err := p.reconcileLost(ctx, topic, items[topic], states[i], lossy.has(topic), response.isTruncated)
 		if err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 	if err := p.gapIn(ctx, emptied, hole{effect: completes}); err != nil {
 		return err
 	}
-	if r.lost.isAll { // no topic that begins from now on lacks a value
+	if r.lost.isAll && !response.isTruncated { // no topic that begins from now on lacks a value
 		if err := p.caughtUp(ctx, backlogPause); err != nil {
 			return err
 		}
@@ -71,6 +71,7 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 	if err := p.flush(ctx); err != nil {
 		return err
 	}
+	p.explainResponse(response, losses, isWhole)
 	p.finishResponse(isWhole)
 	r.partial = slices.Collect(maps.Keys(lacking))
 	return nil
@@ -118,16 +119,36 @@ func (p *pull) markLacking(ctx context.Context, lacking map[string]gapReason) er
 	return nil
 }
 
+// explainResponse says what a committed response has left open.
+func (p *pull) explainResponse(response *response, losses []Output, isWhole bool) {
+	var why error
+	switch {
+	case len(losses) > 0:
+		why = losses[0].Err
+	case response.isTruncated:
+		why = errTruncated
+		p.explainTruncated(isWhole)
+	}
+	p.source.recordRepair(why)
+}
+
 // finishResponse plans the next request. Unless the response has made the state whole, there is always one.
 func (p *pull) finishResponse(isWhole bool) {
 	r := p.repair
 	r.partial, r.blank = nil, nil
-	if r.stage == rechecking && isWhole {
+	r.committed++
+	pause := recheckAfter
+	switch {
+	case r.committed == 1:
+		pause = earlyRecheckAfter
+	case r.committed == 2:
+		pause = recheckAfter - earlyRecheckAfter
+	case isWhole:
 		r.stage, r.dueAt = repaired, time.Time{}
 		r.lost, r.streamed = topicSet{}, streamedKeys{}
 		return
 	}
-	r.stage, r.dueAt = rechecking, r.beganAt.Add(recheckAfter)
+	r.stage, r.dueAt = rechecking, r.beganAt.Add(pause)
 	p.save()
 }
 
@@ -162,7 +183,8 @@ func (p *pull) itemsByTopic(ctx context.Context, outputs []Output) (items map[st
 
 // reconcileLost adds one topic's differences to the batch. isComplete is false if the state has lost keys, and
 // cannot be restated because it lacks the stream's value of one, or if the response isLossy: it has lost an item.
-func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State, isLossy bool) (isComplete bool, err error) {
+// It is also false if a truncated response leaves a mark.
+func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State, isLossy, isTruncated bool) (isComplete bool, err error) {
 	streamed, isShared := p.repair.streamed.of(topic), p.shares(ctx, topic)
 	list, state, withheld := streamed.prevail(items, state, func(e sse.Event) bool { return isShared && p.isForeign(topic, e) })
 	for i := range list {
@@ -181,14 +203,18 @@ func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Even
 	absent := streamed.countAbsent(items, list)
 	mayHaveExpired := p.source.keyTTL(topic) > 0 && len(list)+absent <= state.MaxKeys
 	isComplete = !state.Partial || len(withheld) == 0 && (absent == 0 || mayHaveExpired)
-	isComplete = isComplete && !isLossy
+	var staysMarked bool
+	if isTruncated {
+		state, staysMarked = p.spareOmitted(ctx, topic, list, state)
+	}
+	isComplete = isComplete && !isLossy && !staysMarked
 	awaitsSnapshot := p.source.passesChanges() && state.Outdated > 0 // restating would only repeat increments
 	state.Partial = state.Partial && isComplete && !awaitsSnapshot
 	if !isLossy { // otherwise the marks must stay
 		state = state.withoutOutdated(list)
 	}
 	p.reconcileKeys(topic, list, state, scope)
-	p.bases.load(topic, list, withheld)
+	p.bases.load(topic, list, withheld, isTruncated)
 	return isComplete, nil
 }
 
@@ -202,10 +228,7 @@ func (t *streamedTopic) prevail(items []sse.Event, state State, isForeign func(s
 		}
 	}
 	if len(withheld) > 0 {
-		isWithheld := func(e sse.Event) bool { return withheld[hashKey(e.Key)] }
-		outdated := slices.DeleteFunc(slices.Clone(state.Events[:state.Outdated]), isWithheld)
-		newer := slices.DeleteFunc(slices.Clone(state.Events[state.Outdated:]), isWithheld)
-		state.Events, state.Outdated = append(outdated, newer...), len(outdated)
+		state = state.without(func(e sse.Event) bool { return withheld[hashKey(e.Key)] })
 	}
 	held, current := state.values(), State{Events: state.Events[state.Outdated:]}.values()
 	isStreamed := func(key string) bool {
@@ -233,6 +256,14 @@ func (t *streamedTopic) prevail(items []sse.Event, state State, isForeign func(s
 	return list, state, withheld
 }
 
+// without returns a state that lacks some events.
+func (s State) without(isLeftOut func(sse.Event) bool) State {
+	outdated := slices.DeleteFunc(slices.Clone(s.Events[:s.Outdated]), isLeftOut)
+	newer := slices.DeleteFunc(slices.Clone(s.Events[s.Outdated:]), isLeftOut)
+	s.Events, s.Outdated = append(outdated, newer...), len(outdated)
+	return s
+}
+
 // countAbsent returns how many of a response's items the stream has set, although the list from prevail lacks them.
 // They have expired since, or the state has lost them to a limit.
 func (t *streamedTopic) countAbsent(items, list []sse.Event) (n int) {
@@ -246,7 +277,7 @@ func (t *streamedTopic) countAbsent(items, list []sse.Event) (n int) {
 }
 
 // load makes a topic's values the bases of its patches. The withheld keys stay outdated.
-func (b *bases) load(topic string, values []sse.Event, withheld map[uint64]bool) {
+func (b *bases) load(topic string, values []sse.Event, withheld map[uint64]bool, isTruncated bool) {
 	if !b.active {
 		return
 	}
@@ -255,5 +286,7 @@ func (b *bases) load(topic string, values []sse.Event, withheld map[uint64]bool)
 		b.set(t, e.Key, base{Data: e.Data})
 		listed[hashKey(e.Key)] = true
 	}
-	b.restate(topic, listed)
+	if !isTruncated { // otherwise an unlisted key may have a value
+		b.restate(topic, listed)
+	}
 }

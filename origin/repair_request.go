@@ -13,17 +13,22 @@ import (
 	"freshet/origin/sse"
 )
 
-// The least time between the starts of two requests for the SnapshotURL, and the longest after failures.
+// The least time between the starts of two requests for the SnapshotURL, not counting rechecks, and the
+// longest after failures.
 const (
 	requestInterval    = 5 * time.Second
 	maxRequestInterval = 30 * time.Second
 )
 
-var errOldResponse = errors.New("by its Age, the response is older than the gap")
+var (
+	errOldResponse = errors.New("by its Age, the response is older than the gap")
+	errNoResponse  = errors.New("it has not responded yet")
+)
 
 // requests says when the next request for the SnapshotURL begins. One runs at a time, on a goroutine of its own.
 type requests struct {
 	beganAt   time.Time // of the last; zero = there was none
+	countedAt time.Time // of the last that was no recheck
 	dueAt     time.Time // of the next; zero = none is wanted
 	heldUntil time.Time // by Retry-After
 	failures  int       // in a row
@@ -40,7 +45,9 @@ type response struct {
 	outputs []Output  // items, and what was dropped
 	madeAt  time.Time // the earliest time at which the origin can have made it
 	arrived time.Time
-	digest  uint64 // of the body
+	digest  uint64 // of the bodies
+
+	isTruncated bool // see repair_truncated.go
 }
 
 // want asks for a request that begins after a time, as soon as that is allowed.
@@ -48,7 +55,7 @@ func (q *requests) want(after time.Time) {
 	if q.results != nil && q.beganAt.Before(after) {
 		q.cancel()
 	}
-	q.failures, q.dueAt = 0, later(after, q.beganAt.Add(requestInterval))
+	q.failures, q.dueAt = 0, later(after, q.countedAt.Add(requestInterval))
 }
 
 // running returns the channel for the result of the request that runs, or nil.
@@ -102,6 +109,12 @@ func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
 	ctx, cancel := context.WithCancel(ctx)
 	results := make(chan response, 1)
 	r.beganAt, r.results, r.cancel = now, results, cancel
+	if r.stage != rechecking {
+		r.countedAt = now
+	}
+	if r.stage != rechecking && r.failures == 0 {
+		s.recordRepair(errNoResponse)
+	}
 
 	// The login belongs to this goroutine.
 	request, err := p.snapshotRequest(ctx)
@@ -166,6 +179,9 @@ func (p *pull) takeResult(result response) {
 
 func (p *pull) noteFailedRequest(err error) {
 	s := p.source
+	if p.repair.stage != rechecking {
+		s.recordRepair(err)
+	}
 	err = &sideError{"snapshot_url", err}
 	if s.Dropped != nil {
 		s.Dropped(err)
@@ -175,20 +191,55 @@ func (p *pull) noteFailedRequest(err error) {
 	}
 }
 
-// loadSnapshot makes a request, and interprets its response. It does not use the pull.
-func (s *Source) loadSnapshot(ctx context.Context, r Request) response {
-	began := time.Now()
-	body, header, err := downloadInTime(ctx, r, s.MaxMessage)
-	result := response{request: r, header: header, err: err, arrived: time.Now(), madeAt: began.Add(-ageOf(header))}
-	switch {
-	case err != nil:
-	case len(body) > s.MaxMessage:
-		result.err = fmt.Errorf("the response is larger than max_message (%d bytes)", s.MaxMessage)
-	default:
-		result.digest = maphash.Bytes(responseSeed, body)
-		result.outputs, result.err = s.interpretSnapshot(trimBody(body))
+// recordRepair keeps for a trace why the SnapshotURL has not made the state whole; nil = it has.
+func (s *Source) recordRepair(err error) {
+	var failure string
+	if err != nil {
+		failure = s.Describe(err)
 	}
+	if recorder := s.optional.repairs; recorder != nil {
+		recorder.SetSnapshotFailure(failure)
+	}
+}
+
+// loadSnapshot makes a request, and interprets its response with all further pages. It does not use the pull.
+func (s *Source) loadSnapshot(ctx context.Context, r Request) response {
+	result := response{request: r, madeAt: time.Now()}
+	var lastHeader http.Header
+	get := func(address string, limit int) ([]byte, error) {
+		page, began := r, time.Now()
+		page.URL, page.Header = address, r.Header.Clone()
+		body, header, err := downloadInTime(ctx, page, limit)
+		if err != nil {
+			return nil, err
+		}
+		lastHeader = header
+		result.notePage(body, began.Add(-ageOf(header)))
+		return body, s.failure(trimBody(body))
+	}
+
+	body, err := get(r.URL, s.MaxMessage)
+	if len(body) > s.MaxMessage {
+		err = fmt.Errorf("the response is larger than max_message (%d bytes)", s.MaxMessage)
+	}
+	if err != nil {
+		return response{request: r, err: err}
+	}
+	result.header = lastHeader
+	pages := pageTrail{first: r.URL, bytes: len(body), maxBytes: s.MaxMessage}
+	nextPage := func(base, link string) (string, []byte, error) { return pages.follow(base, link, get) }
+	result.outputs, result.err = s.interpretSnapshot(trimBody(body), nextPage)
+	result.isTruncated = pages.lacksNext(lastHeader)
 	return result
+}
+
+// notePage makes a response as old as its oldest page.
+func (r *response) notePage(body []byte, madeAt time.Time) {
+	r.arrived = time.Now()
+	r.digest = maphash.Comparable(responseSeed, [2]uint64{r.digest, maphash.Bytes(responseSeed, body)})
+	if madeAt.Before(r.madeAt) {
+		r.madeAt = madeAt
+	}
 }
 
 // ageOf returns the Age of a response (RFC 9111, section 5.1), or 0.
@@ -198,19 +249,16 @@ func ageOf(h http.Header) time.Duration {
 }
 
 // interpretSnapshot returns the outputs of a response. One that says nothing certain about the state is an error.
-func (s *Source) interpretSnapshot(body []byte) (outputs []Output, err error) {
-	if err := s.failure(body); err != nil {
-		return nil, err
-	}
+func (s *Source) interpretSnapshot(body []byte, nextPage PageFunc) (outputs []Output, err error) {
 	isList := true // so that no item means no key
 	if s.Transform == nil {
 		outputs, err = s.mapSnapshot(body)
 	} else {
-		outputs, err = s.transformSnapshot(body)
+		outputs, err = s.transformSnapshot(body, nextPage)
 		isList = false
 	}
 	if err != nil {
-		return nil, err
+		return nil, s.suggestEach(err)
 	}
 	unusable := errors.New("the transform has no item; for an empty state, output {snapshot: true}")
 	hasItems := false
@@ -232,9 +280,17 @@ func (s *Source) interpretSnapshot(body []byte) (outputs []Output, err error) {
 		}
 	}
 	if !hasItems && !isList {
-		return nil, unusable
+		return nil, s.suggestEach(unusable)
 	}
 	return outputs, nil
+}
+
+// suggestEach adds the usual remedy to the error of a response that the mapping cannot read.
+func (s *Source) suggestEach(err error) error {
+	if s.Transform != nil || reasonOf(err) != droppedUnmapped {
+		return err
+	}
+	return fmt.Errorf("%w; check that snapshot_each is the path to the response's items", err)
 }
 
 func (s *Source) mapSnapshot(body []byte) (outputs []Output, err error) {
@@ -248,12 +304,12 @@ func (s *Source) mapSnapshot(body []byte) (outputs []Output, err error) {
 }
 
 // transformSnapshot uses an Interpreter of its own, since the connection's may be in the middle of a message.
-func (s *Source) transformSnapshot(body []byte) ([]Output, error) {
+func (s *Source) transformSnapshot(body []byte, nextPage PageFunc) ([]Output, error) {
 	interpreter := s.Transform.Start(s.Topic)
 	if snapshots, ok := interpreter.(snapshotInterpreter); ok {
 		snapshots.SetSnapshotURL(s.SnapshotURL)
 	}
-	outputs, err := interpreter.Interpret(nil, sse.Event{Data: body}, "", nil)
+	outputs, err := interpreter.Interpret(nil, sse.Event{Data: body}, "", nextPage)
 	if err != nil {
 		return nil, &transformError{err}
 	}

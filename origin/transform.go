@@ -30,8 +30,8 @@ type Interpreter interface {
 	Commit()
 }
 
-// A PageFunc fetches a further page of a poll, and returns its address. link is relative to base, which
-// is such an address, or "" for the first page.
+// A PageFunc fetches a further page of a poll or of the SnapshotURL, and returns its address. link is relative
+// to base, which is such an address, or "" for the first page.
 type PageFunc func(base, link string) (address string, body []byte, err error)
 
 var errNoOutput = errors.New("the transform has no output")

@@ -6,11 +6,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
-	"net/url"
-	"slices"
 	"time"
 
 	"freshet/origin/internal/transcode"
@@ -47,8 +44,7 @@ type poller struct {
 
 	tag, tagged string // the ETag of response, and the URL that it is for
 
-	pages []string // the further pages of response that were read
-	room  int      // bytes for more of them
+	pages pageTrail // of response
 }
 
 // Next returns the previous body again after a 304, since the topics may have lost state meanwhile.
@@ -69,9 +65,10 @@ func (p *poller) Next(ctx context.Context) ([]sse.Event, error) {
 			return nil, err
 		}
 	}
-	p.returned, p.pages, p.room = true, nil, p.request.MaxMessage
+	p.returned = true
+	p.pages = pageTrail{first: p.request.URL, maxBytes: p.request.MaxMessage}
 	for _, m := range p.response {
-		p.room -= len(m.Data)
+		p.pages.bytes += len(m.Data)
 	}
 	return p.response, nil
 }
@@ -153,38 +150,12 @@ func (p *poller) renew(ctx context.Context) error {
 	return err
 }
 
-const maxPages = 1000
-
 // Page is the PageFunc of the response that Next has returned.
 func (p *poller) Page(ctx context.Context, base, link string) (address string, body []byte, err error) {
-	fail := func(err error) (string, []byte, error) {
-		return "", nil, &sideError{fmt.Sprintf("page %d", len(p.pages)+2), err}
-	}
-	from, err := url.Parse(cmp.Or(base, p.request.URL))
-	if err != nil {
-		return fail(err)
-	}
-	to, err := from.Parse(link)
-	if err != nil {
-		return fail(errors.New("next is not a URL"))
-	}
-	to.User, to.Fragment = from.User, ""
-	switch address = to.String(); {
-	case originOf(to) != originOf(from):
-		return fail(fmt.Errorf("next leads to %s; a poll stays within %s", originOf(to), originOf(from)))
-	case address == p.request.URL || slices.Contains(p.pages, address):
-		return fail(errors.New("next leads back to an earlier page"))
-	case len(p.pages)+2 > maxPages:
-		return fail(fmt.Errorf("a poll may have %d pages", maxPages))
-	}
-	if body, _, err = p.get(ctx, address, p.room); err != nil {
-		return fail(err)
-	}
-	if p.room -= len(body); p.room < 0 {
-		return fail(fmt.Errorf("the pages together are larger than max_message (%d bytes)", p.request.MaxMessage))
-	}
-	p.pages = append(p.pages, address)
-	return address, trimBody(body), nil
+	return p.pages.follow(base, link, func(address string, limit int) ([]byte, error) {
+		body, _, err := p.get(ctx, address, limit)
+		return body, err
+	})
 }
 
 // postpone obeys the Retry-After of a successful response.

@@ -18,6 +18,7 @@ var (
 		ExpectRepeats(topic string)
 		Record(topic string, message *sse.Event, outputs []origin.Output)
 		Forget()
+		SetSnapshotFailure(failure string)
 	} = recordingSink{}
 
 	_ interface {

@@ -48,8 +48,13 @@ func TestStateThatLostAStreamedKeyStaysPartial(t *testing.T) {
 }
 
 func TestResponseKeepsAnotherFeedsKeys(t *testing.T) {
+	t.Run("alone", func(t *testing.T) { testResponseKeepsAnotherFeedsKeys(t, "") })
+	t.Run("with snapshot", func(t *testing.T) { testResponseKeepsAnotherFeedsKeys(t, "snapshot: reset, updates: replace, ") })
+}
+
+func testResponseKeepsAnotherFeedsKeys(t *testing.T, settings string) {
 	const feed = `topic: t, event_key: "{k}", retry: 10ms, idle_timeout: 1h`
-	play(t, `feeds: [{name: t, url: "http://o/t", snapshot_url: /all, snapshot_each: all, snapshot: reset, updates: replace, `+feed+`}, {name: u, url: "http://o/u", `+feed+`}]`, func(s *stage) {
+	play(t, `feeds: [{name: t, url: "http://o/t", snapshot_url: /all, snapshot_each: all, `+settings+feed+`}, {name: u, url: "http://o/u", `+feed+`}]`, func(s *stage) {
 		first, second := s.origin.WantRequest(""), s.origin.WantRequest("")
 		if first.request.URL.Path != "/t" {
 			first, second = second, first
@@ -58,10 +63,11 @@ func TestResponseKeepsAnotherFeedsKeys(t *testing.T) {
 		time.Sleep(time.Second)
 		first.Open().Send("event: reset\ndata: " + value("a1") + "\n\n")
 		s.WantSnapshotRequest(0).Serve(board("a1"))
-		time.Sleep(10 * time.Second)
+		s.passRecheck(board("a1"))
 		second.Data(value("u2"))
 		s.WantState("t", value("a1"), value("u2"))
 		s.WantSnapshotRequest(22 * time.Second).Serve(board("a1"))
+		first.Data(value("b1")) // its own, which the next response removes
 		time.Sleep(10 * time.Second)
 		first.Cut()
 		s.origin.WantRequest("").Open()
@@ -75,11 +81,12 @@ func TestSuccessorMarksNoRepairedTopic(t *testing.T) {
 		all := `{"t":"x",` + board("a1", "b1")[1:]
 		p := s.origin.WantRequest("").Open()
 		s.WantSnapshotRequest(0).Serve(all)
-		time.Sleep(10 * time.Second)
+		s.passRecheck(all)
 		p.Send("id: 1\n" + originsGap)
 		s.WantSnapshotRequest(0).Status(500)
 		s.WantSnapshotRequest(5 * time.Second).Serve(all)
-		s.WantSnapshotRequest(32 * time.Second).Serve(all)
+		s.passRecheck(all)
+		s.WantSnapshotRequest(22 * time.Second).Serve(all)
 		s.WantState("t/x", value("a1"), value("b1"))
 		s.TakeOver(s.node)
 		const change = `{"t":"x","k":"a","v":2}`
@@ -94,7 +101,7 @@ func TestOrdinaryGapFollowsAHarmlessOne(t *testing.T) {
 		p.Cut()
 		p = s.origin.WantRequest("").Open()
 		s.WantSnapshotRequest(0).Serve(board("a1"))
-		time.Sleep(10 * time.Second)
+		s.passRecheck(board("a1"))
 		p.Cut()
 		s.origin.WantRequest("").Open()
 		s.WantSnapshotRequest(0).Status(500)
@@ -112,7 +119,7 @@ func TestIncrementsBuildOnTheResponse(t *testing.T) {
 		p = s.origin.WantRequest("").Open().Data(increment)
 		s.WantSnapshotRequest(0).Serve(board("a2"))
 		s.WantState("t", value("a1"), value("a2"), increment)
-		time.Sleep(10 * time.Second)
+		s.passRecheck(board("a2"))
 		p.Cut()
 		s.origin.WantRequest("").Open().Data(increment)
 		snapshot := s.WantSnapshotRequest(0)
@@ -190,5 +197,51 @@ func TestCachedResponseTakesNoGoalBack(t *testing.T) {
 		s.WantState("t", "partial", value("b1"), value("c1"), value("a2"))
 		s.WantSnapshotRequest(2 * time.Second).Serve(board("a2", "b1", "c1"))
 		s.WantState("t", value("a2"), value("b1"), value("c1"))
+	})
+}
+
+func TestLaggingReplicaIsCorrectedInFiveSeconds(t *testing.T) {
+	play(t, boardFeed(keyedBoard+", idle_timeout: 1h"), func(s *stage) {
+		p, l := s.loadBoard()
+		p.Data(value("b2"), value("a2"))
+		l.WantChanges("b2", "a2")
+		s.reconnect(p)
+		s.WantSnapshotRequest(0).Serve(board("a1", "b2", "c1"))
+		s.WantSnapshotRequest(5 * time.Second).Serve(board("a2", "b2", "c1"))
+		l.WantChanges("harmless", "a1", "a2")
+		s.WantSnapshotRequest(27 * time.Second).Serve(board("a2", "b2", "c1"))
+		s.origin.WantNone(time.Minute)
+	})
+}
+
+func TestRecheckDelaysNoRequestForAGap(t *testing.T) {
+	for name, respond := range map[string]func(*pulled){
+		"answered": func(p *pulled) { p.Serve(board("a1")) },
+		"failed":   func(p *pulled) { p.Status(500) },
+		"running":  func(*pulled) {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, boardFeed(keyedBoard), func(s *stage) {
+				p := s.origin.WantRequest("").Open()
+				s.WantSnapshotRequest(0).Serve(board("a1"))
+				respond(s.WantSnapshotRequest(5 * time.Second))
+				time.Sleep(time.Second)
+				l := s.Listen("t", "")
+				s.reconnect(p)
+				s.WantSnapshotRequest(0).Serve(board("a2"))
+				l.WantChanges("harmless", "a2")
+			})
+		})
+	}
+}
+
+func TestAnotherSpellingIsNoSignOfACache(t *testing.T) {
+	play(t, boardFeed(keyedBoard), func(s *stage) {
+		p, _ := s.loadBoard()
+		p.Data(value("a2"), `{"v": 1.0, "k": "a"}`)
+		time.Sleep(time.Second)
+		s.reconnect(p)
+		s.WantSnapshotRequest(0).Serve(board("a1", "b1", "c1"))
+		s.WantState("t", value("b1"), value("c1"), value("a1"))
 	})
 }

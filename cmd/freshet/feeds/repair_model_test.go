@@ -196,7 +196,7 @@ func TestStreamThatEndsEveryHalfMinuteMarksNothing(t *testing.T) {
 			viewer.WantSources()
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			if len(b.requests) != 11 {
+			if len(b.requests) != 21 { // one for each connection, and the early rechecks
 				t.Errorf("%d requests", len(b.requests))
 			}
 		})

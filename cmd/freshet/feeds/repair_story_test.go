@@ -77,12 +77,25 @@ func (l *listener) WantChanges(want ...string) {
 	}
 }
 
-// loadBoard lets a feed begin with a1, b1 and c1, and waits until another request is allowed.
+// loadBoard lets a feed begin with a1, b1 and c1, and returns ten seconds later, between the two rechecks.
 func (s *stage) loadBoard() (*pulled, *listener) {
 	p := s.origin.WantRequest("").Open()
 	s.WantSnapshotRequest(0).Serve(board("a1", "b1", "c1"))
-	time.Sleep(10 * time.Second)
+	s.passRecheck(board("a1", "b1", "c1"))
 	return p, s.Listen("t", "")
+}
+
+// passRecheck lets the ten seconds after a response pass, and serves the recheck in them.
+func (s *stage) passRecheck(body string) {
+	s.t.Helper()
+	s.WantSnapshotRequest(5 * time.Second).Serve(body)
+	time.Sleep(5 * time.Second)
+}
+
+// reconnect cuts a stream without ids, and opens the next.
+func (s *stage) reconnect(p *pulled) {
+	p.Cut()
+	s.origin.WantRequest("").Open()
 }
 
 func TestBoardIsPartialUntilTheFirstResponse(t *testing.T) {
@@ -99,7 +112,8 @@ func TestBoardIsPartialUntilTheFirstResponse(t *testing.T) {
 		// A cache may have answered.
 		l := s.Listen("t", "")
 		p.Data(value("c1"))
-		s.WantSnapshotRequest(29 * time.Second).Serve(board("a1", "b2"))
+		s.WantSnapshotRequest(2 * time.Second).Serve(board("a1", "b1"))
+		s.WantSnapshotRequest(27 * time.Second).Serve(board("a1", "b2"))
 		l.WantChanges("c1", "b2")
 		p.Send(":\n")
 		s.origin.WantNone(40 * time.Second)
@@ -172,7 +186,8 @@ func TestBoardIsPartialWhileAResponseLosesAnItem(t *testing.T) {
 		p = s.origin.WantRequest("").Open()
 		s.WantSnapshotRequest(0).Serve(board("a1", "b1", tooLarge))
 		l.WantChanges("harmless", "partial", "-c")
-		s.WantSnapshotRequest(32 * time.Second).Serve(board("a1", "b1", tooLarge))
+		s.WantSnapshotRequest(5 * time.Second).Serve(board("a1", "b1", tooLarge))
+		s.WantSnapshotRequest(27 * time.Second).Serve(board("a1", "b1", tooLarge))
 		l.WantChanges()
 		p.Data(value("a2"), value("b2"))
 		l.WantChanges("a2", "b2")
@@ -189,7 +204,7 @@ func TestTopicOfALostItemIsCompleteOnceAResponseOmitsIt(t *testing.T) {
 		s.WantSnapshotRequest(0).Serve(board("a1", "b"+strings.Repeat("1", 100)))
 		s.WantState("t/a", value("a1"))
 		s.WantState("t/b", "partial")
-		s.WantSnapshotRequest(32 * time.Second).Serve(board("a1"))
+		s.WantSnapshotRequest(5 * time.Second).Serve(board("a1"))
 		s.WantState("t/b")
 	})
 }
@@ -232,7 +247,8 @@ func TestResponseIsNoEvent(t *testing.T) {
 		for n := range 4 {
 			p := s.origin.WantRequest("").Open()
 			s.WantSnapshotRequest(0).Serve(board(fmt.Sprint("a", n)))
-			time.Sleep(19 * time.Second)
+			s.passRecheck(board(fmt.Sprint("a", n)))
+			time.Sleep(9 * time.Second)
 			p.w.Close()
 		}
 		l.WantSources("down")
@@ -247,7 +263,7 @@ func TestRepairOfManyTopics(t *testing.T) {
 		s.WantState("t/a", "partial", value("a2"))
 		snapshot.Serve(board("a1", "b1", "c1"))
 		s.WantState("t/a", value("a2"))
-		time.Sleep(10 * time.Second)
+		s.WantSnapshotRequest(2 * time.Second).Serve(board("a2", "b1", "c1"))
 		b, c := s.Listen("t/b", ""), s.Listen("t/c", "")
 		p.Cut()
 		s.origin.WantRequest("").Open()
@@ -264,13 +280,13 @@ func TestPatchesBuildOnTheResponse(t *testing.T) {
 		p := s.origin.WantRequest("").Open().Data(`{"k":"a","w":1}`)
 		s.WantSnapshotRequest(0).Serve(board("a1", "b1"))
 		s.WantState("t", value("b1"), `{"k":"a","v":1,"w":1}`)
-		time.Sleep(10 * time.Second)
+		s.passRecheck(board("a1", "b1"))
 
 		p.Cut()
 		p = s.origin.WantRequest("").Open().Data(`{"k":"a","w":2}`)
 		s.WantSnapshotRequest(0).Serve(board("a2", "b1"))
 		s.WantState("t", value("b1"), `{"k":"a","v":2,"w":2}`)
-		time.Sleep(10 * time.Second)
+		s.passRecheck(board("a2", "b1"))
 
 		// This patch cannot wait, so the response may be older.
 		p.Cut()

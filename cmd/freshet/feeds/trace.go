@@ -84,6 +84,7 @@ func (c *configured) completed(feed trace.Feed, source *origin.Source, pullTopic
 	if feed.Relay == "" {
 		return feed
 	}
+	feed.SnapshotError = recorder.SnapshotFailure()
 	if delay, ok := source.EventDelay(); ok {
 		feed.EventDelay = new(trace.Seconds(delay.Round(time.Millisecond).Seconds()))
 	}

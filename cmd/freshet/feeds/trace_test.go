@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"freshet/cmd/freshet/internal/trace"
 	"freshet/origin"
@@ -43,4 +44,26 @@ func TestTraceRedactsTheLoginInAnOldError(t *testing.T) {
 	if !strings.HasSuffix(feed.Error, "[redacted] may not read this") {
 		t.Errorf("after %d logins, the error is %q", logins.Load(), feed.Error)
 	}
+}
+
+func TestTraceHasTheFailureOfSnapshotURL(t *testing.T) {
+	play(t, boardFeed(`topic: t, event_key: "{k}"`), func(s *stage) {
+		want := func(text string) {
+			s.t.Helper()
+			got := s.feeds.Trace(trace.Query{Topic: "t", Key: "a"}, "here")[0].SnapshotError
+			if !strings.Contains(got, text) || text == "" && got != "" {
+				s.t.Errorf("the trace has %q, want %q", got, text)
+			}
+		}
+		s.origin.WantRequest("").Open()
+		request := s.WantSnapshotRequest(0)
+		want("not responded")
+		request.Serve(board("a1"))
+		want("snapshot_each")
+		s.WantLogged("snapshot_each", true)
+		s.WantSnapshotRequest(5 * time.Second).Serve(value("a1"))
+		want("")
+		s.WantSnapshotRequest(5 * time.Second).Serve("")
+		want("") // a recheck explains no missing key
+	})
 }

@@ -65,6 +65,10 @@ func feedCause(s *Step, f *Feed, complete bool) Cause {
 	if s.isFresh() {
 		return s.noFault()
 	}
+	needsSnapshot := s.Value == nil || s.has(MarkGap)
+	if needsSnapshot && f.SnapshotError != "" {
+		return causef(Gap, "The feed %s has not got the whole state of %s from its snapshot_url: %s", f.Name, s.Topic, f.SnapshotError)
+	}
 	if weakMiss != nil {
 		return weakMissCause(s, f, weakMiss)
 	}

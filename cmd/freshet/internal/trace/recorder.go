@@ -32,6 +32,8 @@ type Recorder struct {
 	// Messages that gave no item or lost one are kept apart, so that a busy feed does not displace them.
 	lossy, whole tape
 	failures     map[string]string // by topic; "" = of a feed of many
+
+	snapshotFailure string
 }
 
 // A tape has the newest messages. When its newer page is full, the older one is overwritten.
@@ -210,4 +212,18 @@ func (r *Recorder) Failure(topic string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.failures[topic]
+}
+
+// SetSnapshotFailure notes why snapshot_url has not made the state whole, without secrets; "" = it has.
+func (r *Recorder) SetSnapshotFailure(failure string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.snapshotFailure = failure
+}
+
+// SnapshotFailure returns what SetSnapshotFailure has last noted.
+func (r *Recorder) SnapshotFailure() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.snapshotFailure
 }

@@ -181,6 +181,8 @@ type Feed struct {
 	SilentFor  *Seconds `json:"silent_seconds,omitempty"`      // since its last event in any topic, or since this relay reads it
 	Demand     Demand   `json:"demand,omitempty"`
 	Recording
+
+	SnapshotError string `json:"snapshot_error,omitempty"` // why snapshot_url has not made the state whole
 }
 
 // Demand is the standing of a key in a feed with demand.

@@ -28,7 +28,7 @@ const (
 type Feed struct {
 	Topic, Prefix string // see Runner; a template has neither
 
-	// Which outputs the transport can obey. Only a poll has pages.
+	// Which outputs the transport can obey.
 	Sends, Resumes bool
 
 	// Trace is called with each output as JSON, and with $memory after it has changed; can be nil.
@@ -78,7 +78,7 @@ type interpreter struct {
 	sent     int
 	pages    []page // that are still to be read
 	address  string // of the current page; "" = the first
-	polled   bool
+	hasPages bool
 	fetches  []string // all that the program has asked for
 }
 
@@ -112,7 +112,7 @@ func (in *interpreter) Interpret(dst []origin.Output, m sse.Event, cursor string
 	in.memory.rollBack()
 	in.begin(dst)
 	in.Topic = cmp.Or(in.feedTopic, m.Topic)
-	in.snapshot, in.sent, in.pages, in.address, in.polled = false, 0, nil, "", nextPage != nil
+	in.snapshot, in.sent, in.pages, in.address, in.hasPages = false, 0, nil, "", nextPage != nil
 	in.fetches = nil
 	variables := [...]any{nil, in.memory.members, nil, nil}
 	if cursor != "" {
@@ -129,7 +129,7 @@ func (in *interpreter) Interpret(dst []origin.Output, m sse.Event, cursor string
 			next := in.pages[0]
 			in.pages = in.pages[1:]
 			if in.address, body, err = nextPage(next.base, next.link); err == nil {
-				err = run(body, m.Type, nil)
+				err = run(body, m.Type, in.snapshotURL)
 			}
 			continue
 		}
@@ -186,7 +186,7 @@ func (in *interpreter) snapshots(outputs []origin.Output) (snapshots []origin.Ou
 	if len(snapshots) > 0 || !dropped {
 		add(in.Topic)
 	}
-	if len(snapshots) == 0 && !dropped && (in.polled || in.snapshotURL != nil) { // a poll's snapshot is about all its topics
+	if len(snapshots) == 0 && !dropped && (in.hasPages || in.snapshotURL != nil) { // a poll's snapshot is about all its topics
 		return []origin.Output{{Kind: origin.OutputSnapshot}}
 	}
 	return snapshots
@@ -265,8 +265,8 @@ func (in *interpreter) command(name string, value any, fields map[string]any) (k
 			err = fmt.Errorf("cursor must have at most %d bytes, and no control character", maxCursor)
 		}
 	case "next":
-		if !in.polled {
-			return true, errors.New("next is for polls only")
+		if !in.hasPages {
+			return true, errors.New("next is for snapshot_url and polls only")
 		}
 		in.pages = append(in.pages, page{in.address, text})
 		return true, in.spend(0, len(text))
