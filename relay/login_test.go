@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -62,11 +63,12 @@ func TestStreamEndsWithItsLogin(t *testing.T) {
 			}
 			wait(0)
 			publishNumbers(t, r, "t", 1, 1)
-			if got := wait(29 * time.Second); len(got) != 1 {
+			if got := wait(24 * time.Second); len(got) != 1 {
 				t.Fatalf("%s: got %+v before anything was due", coding, got)
 			}
-			got := wait(time.Second + time.Millisecond)
-			if len(got) != 1 || got[0].Type != sse.TypeAuth || string(got[0].Data) != `{"reason":"expires","in":30}` {
+			got := wait(6*time.Second + time.Millisecond)
+			notice := regexp.MustCompile(`^{"reason":"expires","in":3[0-6]}$`)
+			if len(got) != 1 || got[0].Type != sse.TypeAuth || !notice.Match(got[0].Data) {
 				t.Fatalf("%s: got %+v half a minute before the end", coding, got)
 			}
 			if position, _ := r.topics.Newest("t"); got[0].ID != position {

@@ -49,8 +49,12 @@ type arrival struct {
 	throttled    time.Time           // since when
 }
 
-// accessTimeout is how long an arrival waits until access is decided.
-const accessTimeout = 10 * time.Second
+// An arrival waits for its turn at the application for turnTimeout, and until access is decided for
+// accessTimeout. The difference is for answers that are on their way, which would otherwise be wasted.
+const (
+	turnTimeout   = 10 * time.Second
+	accessTimeout = 15 * time.Second
+)
 
 // throttleTimeout is how long it waits for its client's share of the processors.
 const throttleTimeout = 5 * time.Second
@@ -59,15 +63,18 @@ const throttleTimeout = 5 * time.Second
 func (a *arrival) arrive(credentials access.Credentials) {
 	a.wakes.Store(1)
 	a.verdicts = make([]atomic.Pointer[access.Verdict], len(a.wanted.Parts))
+	waiting, abandon := context.WithCancel(context.Background())
+	a.undo = append(a.undo, abandon)
 	for i := 0; i < len(a.verdicts) && a.refusal == nil; i++ {
-		a.decideAccess(i, credentials)
+		a.decideAccess(waiting, i, credentials)
 	}
 	if !a.waits() {
 		a.answer()
 		return
 	}
 	gone := context.AfterFunc(a.request.Context(), a.Wake)
-	a.undo = append(a.undo, func() { gone() })
+	noTurn := time.AfterFunc(turnTimeout, abandon)
+	a.undo = append(a.undo, func() { gone() }, func() { noTurn.Stop() })
 	recordOf(a.w).postponed()
 	resume, wait := a.engine.Postpone(a.w, a.request)
 	a.resume = resume
@@ -76,13 +83,13 @@ func (a *arrival) arrive(credentials access.Credentials) {
 }
 
 // decideAccess starts the decision whether the client may read the i-th topic.
-func (a *arrival) decideAccess(i int, credentials access.Credentials) {
+func (a *arrival) decideAccess(waiting context.Context, i int, credentials access.Credentials) {
 	if isOperator(a.request) {
 		a.verdicts[i].Store(&access.Verdict{Answer: access.Allowed})
 		return
 	}
 	v, ask := a.relay.access.Decide(access.Request{
-		Action: access.Read, Topic: a.wanted.Parts[i].Topic, Credentials: credentials, Client: a.wanted.Client,
+		Action: access.Read, Topic: a.wanted.Parts[i].Topic, Credentials: credentials, Client: a.wanted.Client, Context: waiting,
 	})
 	if ask == nil {
 		a.verdicts[i].Store(&v)

@@ -2,7 +2,6 @@ package access
 
 import (
 	"net/http"
-	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -52,19 +51,24 @@ func (a *Authorizer) remembered(key fingerprint) (*Grant, *reply) {
 	return nil, nil
 }
 
-// ask asks the application, and calls answer with the verdict.
-func (rs *rules) ask(key fingerprint, r *Request, answer func(Verdict)) {
-	tell := func(v Verdict) {
+// ask asks the application, and calls answer with the verdict. ofToken is the one without the application.
+func (rs *rules) ask(key fingerprint, r *Request, ofToken Verdict, answer func(Verdict)) {
+	tell := func(asked Verdict) {
+		v := combine(ofToken, asked)
 		rs.metrics.decision(Read, v.Reason).Inc()
 		answer(v)
 	}
 	// Clones, so that the question does not keep the whole request in memory.
 	q := &question{r.Topic, strings.Clone(r.cookie), strings.Clone(r.authorization), rs.config.Ask}
-	if !rs.asker.ask(key, q, r.Client, tell) {
-		v := no(Later, busy, "too many authorization requests are pending")
-		v.Setting = "limits.questions"
-		tell(v)
+	rs.asker.ask(key, q, r, tell)
+}
+
+// combine returns the application's verdict, unless that does not know a client whose token may yet prove valid.
+func combine(ofToken, asked Verdict) Verdict {
+	if ofToken.Answer == Later && asked.Answer == NotLoggedIn {
+		return ofToken
 	}
+	return asked
 }
 
 // remember remembers a reply.
@@ -126,7 +130,7 @@ func (g *Grant) reconsider(now time.Time) (ends, again time.Time) {
 		due = latest.at.Add(askRetry)
 	}
 	if !now.Before(due) {
-		rs.asker.ask(g.key, g.question, netip.Addr{}, nil)
+		rs.asker.recheck(g.key, g.question)
 		due = now.Add(answerDelay)
 	}
 	return latest.allowed.Add(trustAnswer), due

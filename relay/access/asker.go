@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"strings"
 	"sync"
@@ -18,39 +17,60 @@ import (
 
 const (
 	askTimeout  = 5 * time.Second
-	mostWaiting = 4096        // questions without an answer
+	mostWaiting = 4096        // clients' questions without an answer; as many rechecks can wait
 	mostSubject = 256         // bytes of Freshet-Subject
 	logEvery    = time.Minute // shortest time between two log lines about missing answers
 )
 
-// An asker asks the application a limited number of questions at once. Clients take turns, so a client with many
-// questions delays only itself.
+// An asker asks the application a limited number of questions at once. The others wait in a line, for as long as
+// somebody needs their answer.
 type asker struct {
 	// static after construction
 	url        *url.URL
 	client     http.Client
 	atOnce     int
-	quota      *clients.Quota // of questions without an answer
+	quota      *clients.Quota // of the clients' questions without an answer
 	background *background
 	remember   func(fingerprint, *question, *reply) *Grant
 	log        *slog.Logger
 
-	// mu guards what follows
-	mu      sync.Mutex
-	open    map[fingerprint]*openQuestion
-	waiting map[*clients.Holder][]*openQuestion // not asked yet, by client
-	turns   []*clients.Holder                   // the clients with waiting questions, the next one first
-	workers int
-	logged  time.Time // when a missing answer was last logged
+	// mu guards what follows, and the requests and questions
+	mu       sync.Mutex
+	open     map[fingerprint]*openQuestion
+	requests map[<-chan struct{}]*clientRequest // by the Done of their Request.Context
+	line     line
+	workers  int
+	logged   time.Time // when a missing answer was last logged
+	warned   time.Time // when a long line was
 }
 
 // openQuestion is a question without an answer.
 type openQuestion struct {
-	key      fingerprint
-	question *question
-	who      *clients.Holder
-	answer   []func(Verdict) // guarded by asker.mu
+	key       fingerprint
+	question  *question
+	request   *clientRequest  // the first that needed it; nil = a recheck did
+	who       *clients.Holder // of that request
+	waiters   map[*waiter]bool
+	isRecheck bool // open streams need the answer
 }
+
+func (x *openQuestion) awaitsTurn() bool { return x.request != nil && !x.request.hadTurn }
+
+// A clientRequest has the questions whose answers a client needs together.
+type clientRequest struct {
+	ticket  ticket
+	waiters []*waiter
+	hadTurn bool
+	hasLeft bool // it is abandoned, or was refused
+}
+
+// A waiter is a request's need of one answer.
+type waiter struct {
+	question *openQuestion
+	answer   func(Verdict)
+}
+
+var tooManyQuestions = Verdict{Answer: Later, Reason: busy, Detail: "too many authorization requests are pending", Setting: "limits.questions"}
 
 func (a *Authorizer) newAsker(c *Config) (*asker, error) {
 	u, err := url.Parse(c.Ask)
@@ -66,77 +86,168 @@ func (a *Authorizer) newAsker(c *Config) (*asker, error) {
 		remember:   a.remember,
 		log:        a.log,
 		open:       make(map[fingerprint]*openQuestion),
-		waiting:    make(map[*clients.Holder][]*openQuestion),
+		requests:   make(map[<-chan struct{}]*clientRequest),
+		line:       newLine(),
 	}, nil
 }
 
-// ask asks the application a question, unless an equal one is open. It remembers the reply, and calls answer if that is
-// not nil. It returns false if the client, or all clients together, have too many open questions.
-func (a *asker) ask(key fingerprint, q *question, client netip.Addr, answer func(Verdict)) bool {
+// ask asks the application a question, unless an equal one is open, and calls answer once. If the client, or all
+// clients together, have too many open questions, the whole request is refused.
+func (a *asker) ask(key fingerprint, q *question, r *Request, answer func(Verdict)) {
+	a.mu.Lock()
+	request := a.requestOf(r.Context, key)
+	x := a.open[key]
+	if x == nil && !request.hasLeft {
+		if who, err := a.quota.Take(r.Client); err == nil {
+			x = &openQuestion{key: key, question: q, request: request, who: who}
+			a.enqueue(x)
+		}
+	}
+	isAccepted := x != nil && !request.hasLeft
+	if isAccepted {
+		w := &waiter{x, answer}
+		x.waiters[w] = true
+		request.waiters = append(request.waiters, w)
+	}
+	a.mu.Unlock()
+	if !isAccepted {
+		a.withdraw(request)
+		a.warnOfLine()
+		answer(tooManyQuestions)
+	}
+}
+
+// recheck asks a question for open streams. If too many rechecks wait, the streams call it again later.
+func (a *asker) recheck(key fingerprint, q *question) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	x := a.open[key]
-	if x == nil {
-		who, err := a.quota.Take(client)
-		if err != nil {
-			return false
+	if x := a.open[key]; x != nil {
+		x.isRecheck = true
+	} else if len(a.line.rechecks) < mostWaiting {
+		a.enqueue(&openQuestion{key: key, question: q, isRecheck: true})
+	}
+}
+
+// requestOf returns the request that a question belongs to. ctx can be nil. The caller holds a.mu.
+func (a *asker) requestOf(ctx context.Context, key fingerprint) *clientRequest {
+	if ctx == nil || ctx.Done() == nil {
+		return &clientRequest{ticket: a.line.ticketFor(key)}
+	}
+	if request := a.requests[ctx.Done()]; request != nil {
+		return request
+	}
+	request, began := &clientRequest{ticket: a.line.ticketFor(key)}, time.Now()
+	a.requests[ctx.Done()] = request
+	context.AfterFunc(ctx, func() {
+		a.mu.Lock()
+		delete(a.requests, ctx.Done())
+		a.mu.Unlock()
+		if a.withdraw(request) && time.Since(began) > askTimeout {
+			a.warnOfLine()
 		}
-		x = &openQuestion{key: key, question: q, who: who}
-		a.open[key] = x
-		if len(a.waiting[who]) == 0 {
-			a.turns = append(a.turns, who)
+	})
+	return request
+}
+
+// enqueue opens a question, and starts a worker if one is free. The caller holds a.mu.
+func (a *asker) enqueue(x *openQuestion) {
+	x.waiters = map[*waiter]bool{}
+	a.open[x.key] = x
+	a.line.add(x)
+	if a.workers == a.atOnce {
+		return
+	}
+	first := a.line.next()
+	if a.background.run(func(ctx context.Context) { a.work(ctx, first) }) {
+		a.workers++
+	}
+}
+
+// withdraw refuses a request's questions that await their turn, and reports whether it had any. Those that
+// nobody else needs leave the line.
+func (a *asker) withdraw(request *clientRequest) bool {
+	var refused []*waiter
+	a.mu.Lock()
+	for _, w := range request.waiters {
+		x := w.question
+		if !x.awaitsTurn() {
+			continue
 		}
-		a.waiting[who] = append(a.waiting[who], x)
-		if a.workers < a.atOnce && a.background.run(a.work) {
-			a.workers++
+		refused = append(refused, w)
+		delete(x.waiters, w)
+		if len(x.waiters) == 0 && !x.isRecheck {
+			a.line.remove(x)
+			a.close(x)
 		}
 	}
-	if answer != nil {
-		x.answer = append(x.answer, answer)
+	request.waiters, request.hasLeft = nil, true
+	a.mu.Unlock()
+	for _, w := range refused {
+		w.answer(tooManyQuestions)
 	}
+	return len(refused) > 0
+}
+
+// close ends a question that has left the line. The caller holds a.mu.
+func (a *asker) close(x *openQuestion) {
+	delete(a.open, x.key)
+	if x.request != nil {
+		a.quota.Give(x.who)
+	}
+}
+
+func (a *asker) openQuestions() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.open)
+}
+
+func (a *asker) warnOfLine() {
+	if a.mayLog(&a.warned) {
+		a.log.Warn("access.ask did not keep up, so clients had to retry", "url", a.url.Redacted(),
+			"waiting", a.openQuestions(), "limits.questions", a.atOnce)
+	}
+}
+
+// mayLog limits a kind of log line, whose last time it updates.
+func (a *asker) mayLog(last *time.Time) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if time.Since(*last) <= logEvery {
+		return false
+	}
+	*last = time.Now()
 	return true
 }
 
 // work asks one question after the other, until none is left.
-func (a *asker) work(ctx context.Context) {
-	for x := a.next(); x != nil; x = a.next() {
+func (a *asker) work(ctx context.Context, first *openQuestion) {
+	for x := first; x != nil; x = a.next() {
 		latest, err := a.get(ctx, x.question)
 		v := latest.verdict(a.remember(x.key, x.question, latest))
 		a.mu.Lock()
-		delete(a.open, x.key)
-		log := err != nil && time.Since(a.logged) > logEvery
-		if log {
-			a.logged = time.Now()
-		}
+		a.close(x)
+		a.line.forgetPlace(x.key)
 		a.mu.Unlock()
-		a.quota.Give(x.who)
+		log := err != nil && a.mayLog(&a.logged)
 		if log && latest.mistake != nil {
 			a.log.Error("access.ask sent a malformed header, so clients were denied", "url", a.url.Redacted(), "error", err)
 		} else if log {
 			a.log.Error("access.ask gave no usable answer, so clients were told to come back later", "url", a.url.Redacted(), "error", err)
 		}
-		for _, answer := range x.answer {
-			answer(v)
+		for w := range x.waiters { // nobody joins or leaves a closed question
+			w.answer(v)
 		}
 	}
 }
 
-// next takes the first question of the client whose turn it is.
+// next returns a worker's next question; nil = the worker ends.
 func (a *asker) next() *openQuestion {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.turns) == 0 {
+	x := a.line.next()
+	if x == nil {
 		a.workers--
-		return nil
-	}
-	who := a.turns[0]
-	a.turns = a.turns[1:]
-	x := a.waiting[who][0]
-	if rest := a.waiting[who][1:]; len(rest) > 0 {
-		a.waiting[who] = rest
-		a.turns = append(a.turns, who)
-	} else {
-		delete(a.waiting, who)
 	}
 	return x
 }

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"context"
 	"net/netip"
 	"time"
 
@@ -25,6 +26,11 @@ type Request struct {
 
 	// Batch asks to Publish without a Topic. If that is allowed, Verdict.Shows tells to which topics.
 	Batch bool
+
+	// Context must end when the client no longer waits. The application gets the questions of Requests with
+	// the same one together. Those that await their turn when it ends are not asked, and their verdict is Later.
+	// nil = the question stands alone, and is always asked.
+	Context context.Context
 }
 
 // Answer is the answer to a client.
@@ -98,10 +104,10 @@ func (rs *rules) conclude(r *Request, v Verdict) (Verdict, func(func(Verdict))) 
 		key := fingerprintOf(rs.config.Ask, r.Topic, r.cookie, r.authorization)
 		g, o := rs.remembered(key)
 		if g == nil {
-			waiting := *r
-			return v, func(answer func(Verdict)) { rs.ask(key, &waiting, answer) }
+			waiting, ofToken := *r, v
+			return v, func(answer func(Verdict)) { rs.ask(key, &waiting, ofToken, answer) }
 		}
-		v = o.verdict(g)
+		v = combine(v, o.verdict(g))
 	}
 	rs.metrics.decision(r.Action, v.Reason).Inc()
 	return v, nil
@@ -136,8 +142,9 @@ func (rs *rules) judge(r *Request) Verdict {
 			return rs.judgeReader(g, r.Topic)
 		case !refused.open:
 			return *refused
+		case v.Answer != Later: // otherwise an earlier token may yet prove valid
+			v = *refused
 		}
-		v = *refused
 	}
 	return v
 }

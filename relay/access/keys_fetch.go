@@ -23,6 +23,13 @@ func (k *keys) mayFetch() bool {
 	return k.url != "" && (k.fetching || time.Since(k.began) >= fetchAgain)
 }
 
+// hasFailed reports whether the last fetch has failed, so that the key server may have further keys.
+func (k *keys) hasFailed() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.failed
+}
+
 // fetch starts to fetch the keys, unless the last fetch was a moment ago. It calls then afterwards. It returns false if
 // there is no fetch.
 func (k *keys) fetch(then func()) bool {

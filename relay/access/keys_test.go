@@ -247,3 +247,41 @@ func TestMistakes(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownKeyAfterAFailedFetch(t *testing.T) {
+	const retry = "later, token_unknown_key"
+	for status, want := range map[int]string{0: retry, 401: retry, 200: "allowed", 403: "forbidden, application_forbids"} {
+		synctest.Test(t, func(t *testing.T) {
+			old, next := ecKey(t), ecKey(t)
+			server := &keyServer{keys: map[string]crypto.PublicKey{"old": old.Public()}}
+			c := Config{Keys: "https://login.example/keys", Cookie: "jwt"}
+			c.Transport = puppet(func(r *http.Request) (int, http.Header, string) {
+				if r.URL.Host == "app.example" {
+					return status, nil, ""
+				}
+				return server.answer(r)
+			})
+			if status != 0 {
+				c.Ask = "https://app.example/"
+			}
+			a := mustNew(t, c)
+			bearer := func(key any, kid string) string {
+				return "Authorization: Bearer " + sign(t, jwt.SigningMethodES256, key, mayRead("a"), "kid", kid)
+			}
+			expect(t, "the old key", a.wait(t, a.request(Read, "a", "", bearer(old, "old"))), "allowed")
+
+			server.set(nil, true)
+			time.Sleep(fetchAgain)
+			token := bearer(next, "next")
+			expect(t, "the new key", a.wait(t, a.request(Read, "a", "", token)), want)
+			expect(t, "again", a.now(t, a.request(Read, "a", "", token)), want)
+			expect(t, "beside a cookie", a.wait(t, a.request(Read, "a", "", token, "Cookie: jwt=x")), want)
+			expect(t, "publishing", a.now(t, a.request(Publish, "a", "", token)), retry)
+
+			server.set(map[string]crypto.PublicKey{"next": next.Public()}, false)
+			time.Sleep(fetchAgain)
+			expect(t, "the retry", a.wait(t, a.request(Read, "a", "", token)), "allowed")
+			expect(t, "a made-up key", a.now(t, a.request(Publish, "a", "", bearer(next, "x"))), "not logged in, token_unknown_key")
+		})
+	}
+}

@@ -71,7 +71,7 @@ func newMetrics(a *Authorizer) *metrics {
 	gauge("freshet_relay_revocations", "Revoked tokens and subjects that are remembered.", a.revoked.len)
 	gauge("freshet_relay_questions_waiting", "Questions to the application (access.ask) without an answer yet.", func() int {
 		if asker := a.rules.Load().asker; asker != nil {
-			return asker.quota.Taken()
+			return asker.openQuestions()
 		}
 		return 0
 	})

@@ -140,6 +140,8 @@ func (t *tokens) refuse(token *jwt.Token, p *payload, err error) *Verdict {
 	switch {
 	case errors.Is(err, errNoKeys):
 		return &Verdict{Answer: Later, Reason: noKeys, Detail: "the keys that tokens are checked with could not be fetched"}
+	case errors.Is(err, errUnknownKey) && t.keys.hasFailed():
+		return &Verdict{Answer: Later, Reason: unknownKey, Detail: "the token's key (kid) is not known here, and the keys could not be fetched", open: true}
 	case errors.Is(err, errUnknownKey):
 		return undecided(unknownKey, "the token's key (kid) is not known here")
 	case errors.Is(err, errCritical):

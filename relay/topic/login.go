@@ -10,8 +10,11 @@ import (
 	"freshet/origin/sse"
 )
 
-// AuthNotice is how long before the end of a login the client gets freshet.auth.
+// AuthNotice is how long before the end of a login the client gets freshet.auth, at least.
 const AuthNotice = 30 * time.Second
+
+// A stream gets that notice up to noticeSpread earlier, so that clients whose logins end together do not renew at once.
+const noticeSpread = 6 * time.Second
 
 // The streams of a login that expires end one after the other, over authSpread, so that their clients do not all come back
 // at once. Those of a login that is withdrawn end immediately.
@@ -256,8 +259,9 @@ func (r *reader) checkLogin() {
 		}
 		return
 	}
-	if at := ends.Add(-AuthNotice); now.Before(at) {
-		next = at
+	noticeAt := ends.Add(-AuthNotice - noticeSpread*time.Duration(s.rank)/ranks)
+	if now.Before(noticeAt) {
+		next = noticeAt
 	} else if ends.Unix() > *l.told && !s.is(quiet) { // the login may have been prolonged since
 		*l.told, r.expires = ends.Add(AuthNotice).Unix(), max(1, ends.Sub(now))
 	}

@@ -60,7 +60,7 @@ func testTiers(t *testing.T, dir string) {
 	}
 	quote("AAPL", "1")
 	quote("MSFT", "2")
-	// The relay warns 30 seconds before a token expires, so the first renewal comes within a moment.
+	// The relay warns at least 30 seconds before a token expires, so the first renewal comes within a moment.
 	site, _ := serveExample(t, dir, "tiers", "FRESHET_URL="+relay.URL("plain"), "TOKEN_SECONDS=32")
 	tab := &siteTab{t, startBrowser(t)(site)}
 	click := func(label string) {
