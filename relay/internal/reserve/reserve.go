@@ -8,19 +8,19 @@
 //	            │                  anybody else: gets its response, and is closed
 //	            └── silent, or displaced by a newcomer: closed
 //
-// Refused viewers retry, and can be thousands of times as many as the places. So the reserve remembers
+// Refused viewers retry, and can be thousands of times as many as the places. So the reserve ranks
 // addresses. One that has published displaces all others, and one that was turned away displaces none.
 // Those of mirrors and health checks come second.
 package reserve
 
 import (
-	"hash/maphash"
 	"net/http"
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"freshet/relay/internal/admission"
 )
 
 const (
@@ -59,9 +59,7 @@ type Reserve struct {
 	// Descriptors is how many other TCP connections the limit of open files allows.
 	Descriptors int
 
-	publishers addressSet
-	recurring  addressSet
-	turnedAway addressSet
+	admission.Known
 
 	mu     sync.Mutex
 	guests []*Guest // oldest first
@@ -71,7 +69,7 @@ type Reserve struct {
 type Guest struct {
 	reserve *Reserve
 	client  netip.Prefix // zero = a proxy
-	rank    rank
+	rank    admission.Rank
 	role    Role // the highest that it may keep; Viewer = it is a stranger
 	asked   bool
 	evicted bool
@@ -79,34 +77,22 @@ type Guest struct {
 	timer   *time.Timer
 }
 
-// A rank decides who displaces whom.
-type rank uint8
-
-const (
-	wasTurnedAway rank = iota
-	unknown
-	recurs
-	hasPublished
-)
-
-// NotePublisher remembers a client that has shown a publisher's credential.
-func (r *Reserve) NotePublisher(client netip.Prefix) { r.publishers.add(client) }
-
-// NoteRecurring remembers a mirror, or a client that has made a health check.
-func (r *Reserve) NoteRecurring(client netip.Prefix) { r.recurring.add(client) }
-
-// rankOf returns the rank of a client's next connection. r.mu is held.
-func (r *Reserve) rankOf(client netip.Prefix) rank {
-	isRecurringStranger := func(g *Guest) bool { return g.rank == recurs && g.role == Viewer }
-	switch {
-	case r.publishers.has(client):
-		return hasPublished
-	case r.recurring.has(client) && r.count(isRecurringStranger) < maxRecurring:
-		return recurs
-	case r.turnedAway.has(client):
-		return wasTurnedAway
+// Addresses returns the ranks of addresses; nil if r is nil.
+func (r *Reserve) Addresses() *admission.Known {
+	if r == nil {
+		return nil
 	}
-	return unknown
+	return &r.Known
+}
+
+// rankOf returns the rank of a client's next connection, which decides whom it displaces. r.mu is held.
+func (r *Reserve) rankOf(client netip.Prefix) admission.Rank {
+	isRecurringStranger := func(g *Guest) bool { return g.rank == admission.Recurs && g.role == Viewer }
+	rank := r.RankOf(client)
+	if rank == admission.Recurs && r.count(isRecurringStranger) >= maxRecurring {
+		return r.RankAsViewer(client)
+	}
+	return rank
 }
 
 // Enter returns a place for a connection, or nil. The zero client is a proxy, which has no limit of
@@ -119,7 +105,7 @@ func (r *Reserve) Enter(client netip.Prefix, close func()) *Guest {
 		return nil
 	}
 	if len(r.guests) >= Places {
-		if g.rank == wasTurnedAway || !r.displace(g.rank) {
+		if g.rank == admission.WasTurnedAway || !r.displace(g.rank) {
 			return nil
 		}
 	}
@@ -144,7 +130,7 @@ func (r *Reserve) count(matches func(*Guest) bool) (n int) {
 }
 
 // displace evicts the oldest stranger of the lowest rank, unless that is above limit. r.mu is held.
-func (r *Reserve) displace(limit rank) bool {
+func (r *Reserve) displace(limit admission.Rank) bool {
 	var lowest *Guest
 	for _, g := range r.guests {
 		if g.role == Viewer && (lowest == nil || g.rank < lowest.rank) {
@@ -162,7 +148,7 @@ func (r *Reserve) displace(limit rank) bool {
 func (r *Reserve) FreeDescriptor() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.displace(unknown)
+	return r.displace(admission.Unknown)
 }
 
 func (g *Guest) expire() {
@@ -176,7 +162,7 @@ func (g *Guest) expire() {
 // evict closes the connection. Reserve.mu is held, as for remove.
 func (g *Guest) evict() {
 	if !g.asked {
-		g.reserve.turnedAway.add(g.client)
+		g.reserve.NoteTurnedAway(g.client)
 	}
 	g.evicted = true
 	g.remove()
@@ -235,7 +221,7 @@ func (g *Guest) Asked(claimed Role) Role {
 	}
 	switch {
 	case claimed == Viewer:
-		r.turnedAway.add(g.client)
+		r.NoteTurnedAway(g.client)
 		return Viewer
 	case claimed == Visitor || claimed <= g.role:
 		return claimed
@@ -251,28 +237,4 @@ func (g *Guest) Asked(claimed Role) Role {
 	}
 	g.role = claimed
 	return claimed
-}
-
-// An addressSet remembers clients in fixed memory. A client can push out another one.
-type addressSet struct {
-	slots [1 << 15]atomic.Uint32
-}
-
-var seed = maphash.MakeSeed()
-
-func (s *addressSet) find(client netip.Prefix) (slot *atomic.Uint32, fingerprint uint32) {
-	hash := maphash.Comparable(seed, client.Addr().As16())
-	return &s.slots[hash%uint64(len(s.slots))], uint32(hash>>32) | 1
-}
-
-func (s *addressSet) add(client netip.Prefix) {
-	slot, fingerprint := s.find(client)
-	if client.IsValid() && slot.Load() != fingerprint { // most calls write nothing
-		slot.Store(fingerprint)
-	}
-}
-
-func (s *addressSet) has(client netip.Prefix) bool {
-	slot, fingerprint := s.find(client)
-	return slot.Load() == fingerprint
 }

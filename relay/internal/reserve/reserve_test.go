@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"freshet/relay/internal/admission"
 )
 
 // A caller is a connection from the address with a number.
@@ -84,7 +86,7 @@ func TestRetriesDisplaceNobody(t *testing.T) {
 			viewer.Leave()
 		}
 		for n := range 2 * Places {
-			if r.turnedAway.has(address(n)) { // all but a rare collision
+			if r.RankOf(address(n)) == admission.WasTurnedAway { // all but a rare collision
 				viewers = append(viewers, n)
 			}
 		}
