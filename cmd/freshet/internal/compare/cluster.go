@@ -106,7 +106,7 @@ func nchanCluster(ctx context.Context, dir string, start func(dir, redis string)
 		if err != nil {
 			return nil, err
 		}
-		if err := writeCertificate(own); err != nil {
+		if err := writeCertificate(own, setup{}); err != nil {
 			return nil, err
 		}
 		node, err := start(own, address[0])

@@ -28,6 +28,8 @@ type setup struct {
 	browser   bool          // viewers ask for gzip and pulses
 	feed      bool          // the relays read a feedOrigin
 	history   bool          // a single freshet has a history.dir
+	oneThread bool          // and not one for each core
+	rsa       bool          // the key is RSA-4096
 	settings  []string      // of freshet
 }
 
@@ -44,7 +46,7 @@ var scenarios = append([]scenario{
 	{name: "cdn", run: cdn, setup: cdnSetup},
 	{name: "ws-fanout", run: websocketFanout, peer: bunName, setup: setup{webSocket: true}},
 	{name: "ws-post", run: websocketPost, peer: bunName, setup: setup{webSocket: true}},
-}, slices.Concat(browserScenarios, rateScenarios(), feedScenarios(), historyScenarios, pulseScenarios)...)
+}, slices.Concat(overloadScenarios, browserScenarios, rateScenarios(), feedScenarios(), historyScenarios, pulseScenarios)...)
 
 // deliveryCost measures a steady load. It returns the CPU time per delivery, and the deliveries.
 func (t *trial) deliveryCost(connections, streams, topics, perSecond int) (float64, []delivery) {

@@ -5,9 +5,11 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
 	_ "embed"
 	"encoding/pem"
@@ -65,6 +67,9 @@ func freshet(binary string) contender {
 				"-set", "log.level=error", "-set", "limits.address_share=1")
 			for _, setting := range append(settings, s.settings...) {
 				cmd.Args = append(cmd.Args, "-set", setting)
+			}
+			if s.oneThread {
+				cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 			}
 			return startChild(cmd)
 		}
@@ -144,6 +149,9 @@ func nchan(module string) contender {
 				return nil, err
 			}
 			public, plain, workers := addresses[0], addresses[1], runtime.GOMAXPROCS(0)
+			if s.oneThread {
+				workers = 1
+			}
 			if err := errors.Join(copyModule(dir, module), writeNginxConfig(dir, workers, public, plain, redis)); err != nil {
 				return nil, err
 			}
@@ -212,9 +220,16 @@ func (s *server) residentMiB() (sum float64, err error) {
 	return sum, nil
 }
 
-// writeCertificate writes a self-signed ECDSA P-256 certificate and its key to dir/tls.pem.
-func writeCertificate(dir string) error {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+func generateKey(s setup) (crypto.Signer, error) {
+	if s.rsa {
+		return rsa.GenerateKey(rand.Reader, 4096)
+	}
+	return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+}
+
+// writeCertificate writes a self-signed certificate and its key to dir/tls.pem.
+func writeCertificate(dir string, s setup) error {
+	key, err := generateKey(s)
 	if err != nil {
 		return err
 	}

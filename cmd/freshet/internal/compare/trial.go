@@ -41,7 +41,7 @@ func runTrial(ctx context.Context, o options, name string, s scenario, c contend
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	if err := writeCertificate(dir); err != nil {
+	if err := writeCertificate(dir, s.setup); err != nil {
 		return nil, err
 	}
 	t := &trial{options: o, name: name, scenario: s}

@@ -23,9 +23,10 @@ import (
 // An audience is the viewers of one trial.
 type audience struct {
 	address   string
-	fromState bool        // streams are open at their first event, which may have any number
-	browser   bool        // requests ask for gzip and pulses
-	fail      func(error) // reports a broken connection or a wrong event
+	fromState bool          // streams are open at their first event, which may have any number
+	browser   bool          // requests ask for gzip and pulses
+	roundTrip time.Duration // that is added to each TLS handshake
+	fail      func(error)   // reports a broken connection or a wrong event
 
 	delivered atomic.Int64
 	received  atomic.Int64 // bytes of streams
@@ -141,10 +142,18 @@ func (a *audience) connect(ctx context.Context, path string) (*connection, error
 	return a.connectAfter(ctx, path, func() {})
 }
 
-// A lateConn dials when the ClientHello is written.
+// A lateConn dials when the ClientHello is written, and delays the response to it.
 type lateConn struct {
 	net.Conn
-	dial func() (net.Conn, error)
+	dial  func() (net.Conn, error)
+	delay time.Duration
+}
+
+func (c *lateConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	time.Sleep(c.delay)
+	c.delay = 0
+	return n, err
 }
 
 func (c *lateConn) Write(p []byte) (n int, err error) {
@@ -158,7 +167,7 @@ func (c *lateConn) Write(p []byte) (n int, err error) {
 
 // connectAfter is connect with a call of wait between computing the ClientHello and dialing.
 func (a *audience) connectAfter(ctx context.Context, path string, wait func()) (*connection, error) {
-	tcp := &lateConn{dial: func() (net.Conn, error) {
+	tcp := &lateConn{delay: a.roundTrip, dial: func() (net.Conn, error) {
 		wait()
 		tcp, err := (&net.Dialer{Timeout: stallLimit, KeepAlive: -1}).DialContext(ctx, "tcp", a.address)
 		if err == nil {
