@@ -30,6 +30,7 @@ type Census struct {
 	Connections     int `json:"connections,omitempty"`      // open, over TCP and HTTP/3
 	ConnectionLimit int `json:"connection_limit,omitempty"` // Limits.Connections, or less if file descriptors run out first
 	SubscriberLimit int `json:"subscriber_limit,omitempty"` // Limits.Subscribers
+	ArrivalsWaiting int `json:"arrivals_waiting,omitempty"` // the part of Connections that waits for a key exchange
 }
 
 // Census visits every topic and client, and lists at most so many of each. With 100,000 topics, that takes
@@ -49,6 +50,7 @@ func (r *Relay) Census(most int) Census {
 	c.Costly = r.admission.meter.Costliest(most)
 	c.MemoryLimit = r.policy.Load().memory
 	c.Connections, c.SubscriberLimit = r.connections.Taken(), r.admission.subscribers.Most()
+	c.ArrivalsWaiting, _ = r.countArrivals()
 	c.ConnectionLimit = r.connections.Most()
 	if files := connectionsFromDescriptors(); files != fallbackConnections {
 		c.ConnectionLimit = min(c.ConnectionLimit, files)

@@ -35,7 +35,8 @@ type Config struct {
 	// DisableIOUring keeps the relay from calling io_uring, for which a seccomp filter may kill the process.
 	DisableIOUring bool
 
-	// InviteAll tells all clients of Public that there is HTTP/3. Otherwise only clients whose stream broke are told.
+	// InviteAll tells all clients of Public that there is HTTP/3. Otherwise only clients whose stream broke are told,
+	// and the relay holds only as many QUIC connections as fit into its memory.
 	InviteAll bool
 	// HTTP3Port is the UDP port that clients get. 0 = the number of the TCP port that they have used.
 	HTTP3Port int
@@ -126,7 +127,7 @@ type Topics struct {
 // by the same name, limits.*.
 type Limits struct {
 	Connections          int     // open at once; 0 = as many as file descriptors and memory allow, see Room
-	Handshakes           int     // connections on their way to their first request; 0 = 512 or more, by cores and Connections
+	Handshakes           int     // connections on their way to their first request; 0 = 512 or more, by memory and Connections
 	StreamsPerConnection int     // HTTP/2 streams a connection; 0 = 1,000
 	Subscribers          int     // at once; 0 = 1,000,000
 	Topics               int     // known at once, including idle ones; 0 = 100,000
@@ -167,7 +168,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Limits.Connections == 0 {
 		c.Limits.Connections, _ = Room()
 	}
-	def(&c.Limits.Handshakes, defaultHandshakes(cpu.Cores(), c.Limits.Connections))
+	def(&c.Limits.Handshakes, defaultHandshakes(cpu.Cores(), c.Limits.Connections, memoryOfProcess()))
 	if c.Origins == nil {
 		c.Origins = []string{"*"}
 	}

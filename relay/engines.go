@@ -1,10 +1,13 @@
 package relay
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 
 	"freshet/relay/h3"
+	"freshet/relay/internal/cpu"
+	"freshet/relay/internal/quicpolicy"
 	"freshet/relay/netloop"
 	"freshet/relay/push"
 )
@@ -42,11 +45,31 @@ func (r *Relay) newEngines() (engines []push.Engine) {
 		engines = append(engines, e)
 	}
 	if c.HTTP3 != nil {
-		e := &h3.Server{Options: options, Packets: c.HTTP3, TLS: c.TLS, Secret: c.HTTP3Secret}
+		e := &h3.Server{Options: options, Packets: c.HTTP3, TLS: c.TLS, Secret: c.HTTP3Secret, Policy: r.quic}
 		e.Handler = r.handler(e)
 		engines = append(engines, e)
 	}
 	return engines
+}
+
+// limitQUIC derives QUIC's own limits from the relay's, before and after their defaults.
+func (r *Relay) limitQUIC(configured, inForce Limits) {
+	r.quic.SetHandshakes(cmp.Or(configured.Handshakes, handshakesOfCores(cpu.Cores(), inForce.Connections)))
+	if !r.config.InviteAll {
+		r.quic.SetCap(quicpolicy.Cap(memoryOfProcess(), inForce.Connections), inForce.AddressShare)
+	}
+}
+
+// countArrivals sums up the Arrivals of the engines.
+func (r *Relay) countArrivals() (waiting int, abandoned uint64) {
+	for _, e := range r.engines {
+		if listening, ok := e.(handshakingEngine); ok {
+			waitingHere, abandonedHere := listening.Arrivals()
+			waiting += waitingHere
+			abandoned += abandonedHere
+		}
+	}
+	return waiting, abandoned
 }
 
 // shareRefusal is push.Options.CORS.

@@ -21,13 +21,14 @@ import (
 // nor over HTTP/3.
 func TestInvitations(t *testing.T) {
 	for name, c := range map[string]struct {
-		all, short bool
-		query      string
-		invited    bool
+		all, short, capped bool
+		query              string
+		invited            bool
 	}{
 		"comes for the first time": {},
 		"comes back":               {query: "?last_event_id=1", invited: true},
 		"comes back, no headroom":  {query: "?last_event_id=1", short: true},
+		"comes back, at the cap":   {query: "?last_event_id=1", capped: true},
 		"all, no headroom":         {all: true, short: true, invited: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -35,6 +36,10 @@ func TestInvitations(t *testing.T) {
 			r.headroom.short, r.headroom.measured = c.short, time.Now().Add(time.Hour)
 			_, port, _ := net.SplitHostPort(r.public)
 			invited := 0
+			if c.capped {
+				r.quic.SetCap(0, 1)
+				r.reserve.NotePublisher(clientOf(r.public)) // so that the client over HTTP/3 gets in
+			}
 			for _, p := range r.protocols(t) {
 				req, err := http.NewRequestWithContext(t.Context(), http.MethodHead, p.url+"/events/t"+c.query, nil)
 				if err != nil {

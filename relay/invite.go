@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"freshet/relay/clients"
 )
 
 // inviteFor is how long clients remember that there is HTTP/3. It is short, since clients try in vain where UDP is
@@ -29,7 +31,10 @@ func (r *Relay) invite(next http.Handler) http.Handler {
 
 // gainsByHTTP3 reports whether the client's stream broke, and the relay can afford one over HTTP/3.
 func (r *Relay) gainsByHTTP3(req *http.Request) bool {
-	return lastEventID(req.Header, req.URL.RawQuery) != "" && !r.headroom.isShort(time.Now())
+	if lastEventID(req.Header, req.URL.RawQuery) == "" || r.headroom.isShort(time.Now()) {
+		return false
+	}
+	return r.quic.HasRoomFor(clients.ParseAddr(req.RemoteAddr))
 }
 
 // http3Port returns the UDP port for a client that has used this https host. The port there can differ from the

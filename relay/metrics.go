@@ -97,6 +97,16 @@ func newMetrics(r *Relay) *metrics {
 	m.limits = register.NewGaugeVec(prometheus.GaugeOpts{Name: "freshet_relay_limit", Help: "The limits in force."}, []string{"limit"})
 	m.setLimits(r.config.Limits)
 	gauge("freshet_relay_subscribers", "Streams open now. One of several topics counts once for each.", r.admission.subscribers.Taken)
+	gauge("freshet_relay_arrivals_waiting", "New connections that wait for their key exchange.", func() int {
+		waiting, _ := r.countArrivals()
+		return waiting
+	})
+	register.NewCounterFunc(prometheus.CounterOpts{
+		Name: "freshet_relay_arrivals_abandoned_total", Help: "New connections that gave up or timed out while they waited for their key exchange.",
+	}, func() float64 {
+		_, abandoned := r.countArrivals()
+		return float64(abandoned)
+	})
 	gauge("freshet_relay_publishes_in_flight", "Publish requests under way.", r.admission.publishes.Taken)
 	gauge("freshet_relay_publish_keys", "Publish keys remembered.", r.config.Logs.KeysRemembered)
 	gauge("freshet_relay_ready", "1 while the relay should be sent subscribers, as /readyz says.", func() int { return is(r.notReady() == nil) })

@@ -9,6 +9,7 @@ import (
 // A handshakingEngine is a push.Engine that accepts connections itself.
 type handshakingEngine interface {
 	SetHandshakes(most int, share float64)
+	Arrivals() (waiting int, abandoned uint64)
 }
 
 // These methods are found by type assertions, so a renamed one would turn a feature off unnoticed.

@@ -11,6 +11,7 @@ import (
 	"freshet/relay/audience"
 	"freshet/relay/clients"
 	"freshet/relay/internal/interest"
+	"freshet/relay/internal/quicpolicy"
 	"freshet/relay/internal/reserve"
 	"freshet/relay/internal/websocket"
 	"freshet/relay/push"
@@ -26,6 +27,7 @@ type Relay struct {
 	cross       http.CrossOriginProtection
 	connections *clients.Quota // shared by the engines
 	reserve     *reserve.Reserve
+	quic        *quicpolicy.Policy
 	admission   *admission
 	topics      *topic.Set
 	arrivals    arrivals
@@ -65,6 +67,7 @@ type Relay struct {
 // New returns an error that names the invalid setting. It starts no goroutine and opens nothing. Handler can be used
 // from now on; Run serves the listeners.
 func New(config Config) (*Relay, error) {
+	configured := config.Limits
 	config, err := config.withDefaults()
 	if err != nil {
 		return nil, err
@@ -82,6 +85,8 @@ func New(config Config) (*Relay, error) {
 		return nil, err
 	}
 	r.reserve = &reserve.Reserve{RoleOf: r.roleOf, Descriptors: connectionsFromDescriptors()}
+	r.quic = quicpolicy.New(max(0, config.Pulse), r.reserve.Addresses())
+	r.limitQUIC(configured, config.Limits)
 	r.admission = newAdmission(&config, r.connections)
 	r.policy.Store(newPolicy(&config))
 	if r.access, err = newAuthorizer(&r.config); err != nil {

@@ -26,6 +26,7 @@ func newPolicy(c *Config) *policy {
 // If Topics.Rules is set, it applies them and Limits.Memory, too.
 // After an error nothing has changed. Calls must not overlap.
 func (r *Relay) Reload(c Config) error {
+	configured := c.Limits
 	c, err := c.withDefaults()
 	if err != nil {
 		return err
@@ -46,6 +47,7 @@ func (r *Relay) Reload(c Config) error {
 	l.Connections, l.Subscribers, l.Publishes, l.AddressShare = c.Limits.Connections, c.Limits.Subscribers, c.Limits.Publishes, c.Limits.AddressShare
 	l.Memory, l.Handshakes = c.Limits.Memory, c.Limits.Handshakes
 	r.connections.Resize(l.Connections, l.AddressShare)
+	r.limitQUIC(configured, l)
 	r.admission.resize(&l, r.connections)
 	r.topics.SetAddressShare(l.AddressShare)
 	r.interest.SetShare(l.AddressShare)

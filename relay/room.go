@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime/debug"
 
+	"freshet/relay/internal/quicpolicy"
 	"freshet/relay/push"
 )
 
@@ -19,18 +20,32 @@ const (
 )
 
 // Room returns for how many connections this process has room, and which resource limits them.
-func Room() (connections int, scarce string) {
-	files, memory := int64(connectionsFromDescriptors()), memoryOfProcess()/connectionMemory
+func Room() (connections int, scarce string) { return roomAt(connectionMemory) }
+
+// RoomOverTCP is Room for a relay without Config.InviteAll, which keeps clients on TCP if its memory requires that.
+func RoomOverTCP() (connections int, scarce string) { return roomAt(quicpolicy.LeastMemory) }
+
+func roomAt(bytesEach int64) (connections int, scarce string) {
+	files, memory := int64(connectionsFromDescriptors()), memoryOfProcess()/bytesEach
 	if files <= memory {
 		return int(files), "open files (ulimit -n, or LimitNOFILE of a systemd unit)"
 	}
 	return int(max(1, memory)), "memory"
 }
 
-// defaultHandshakes returns a limit at which the processors bound the rate of arrivals. A handshake
-// holds its place for a round trip, and a core does about 1,700 a second: 512 last it for 300 ms.
-// Handshakes take more memory than idle connections, so they get only a part of those.
-func defaultHandshakes(cores float64, connections int) int {
+// memoryPerHandshake is the memory for which the default allows one handshake, which takes about a tenth of it.
+const memoryPerHandshake = 512 << 10
+
+// defaultHandshakes follows the memory, since a handshake needs no CPU while it waits for its client.
+// It leaves most connections to viewers.
+func defaultHandshakes(cores float64, connections int, memory int64) int {
+	fit := min(memory/memoryPerHandshake, int64(connections/4))
+	return max(int(fit), handshakesOfCores(cores, connections))
+}
+
+// handshakesOfCores returns how many handshakes keep the processors busy on a good network. A core
+// does about 1,700 a second, so 512 last it for a round trip of 300 ms.
+func handshakesOfCores(cores float64, connections int) int {
 	perCore := push.Defaults.Handshakes
 	return max(perCore, min(int(float64(perCore)*(cores-1)), connections/4))
 }

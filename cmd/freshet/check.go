@@ -46,7 +46,7 @@ earlier one hides. Warnings do not change the exit status.`,
 			}
 			fmt.Fprintf(t.Stdout, "%s: no mistake found\n", args[0])
 			available := memlimit.OfProcess(t.Environ)
-			room, scarce := roomWithin(available)
+			room, scarce := roomWithin(available, c)
 			fmt.Fprintf(t.Stdout, "this machine has room for %d connections; for more it needs more %s\n", room, scarce)
 			if weakness := node.AccessConfig(c).Weakness(); weakness != "" {
 				fmt.Fprintln(t.Stdout, weakness)
@@ -65,8 +65,11 @@ earlier one hides. Warnings do not change the exit status.`,
 
 // roomWithin returns relay.Room for a process that may use so many bytes. Room goes by Go's memory
 // limit, which only "freshet run" takes from the container.
-func roomWithin(memory int64) (connections int, scarce string) {
+func roomWithin(memory int64, c *config.Config) (connections int, scarce string) {
 	before := debug.SetMemoryLimit(memory)
 	defer debug.SetMemoryLimit(before)
+	if c.Limits.Connections > 0 && c.Listen.HTTP3 != config.HTTP3On {
+		return relay.RoomOverTCP()
+	}
 	return relay.Room()
 }

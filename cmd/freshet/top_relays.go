@@ -147,6 +147,9 @@ func relayRows(relays []relayLoad) (rows []string) {
 				thousands(uint64(r.now.TopicCount)), percentText(fullness(r)))
 		}
 		state := cmp.Or(strings.Join(r.problems(), ", "), "ready")
+		if waiting := r.now.ArrivalsWaiting; waiting > 0 { // no problem by itself: a few often wait for a moment
+			state += ", " + thousands(uint64(waiting)) + " waiting"
+		}
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", r.name, figures, cmp.Or(r.now.Region, "-"), state))
 	}
 	return rows

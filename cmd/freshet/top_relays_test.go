@@ -38,11 +38,12 @@ func TestTopNamesWhatIsWrong(t *testing.T) {
 		{Name: "far", Region: "sydney", State: "ready", Link: &cluster.LinkStatus{Quiet: 0.2}},
 		{Name: "cut", Region: "lima", State: "lost"},
 	}
+	asked.ArrivalsWaiting = 1200
 	now["hub1"] = asked
 
 	want := `RELAY   VIEWERS  DELIVERIES/S  BYTES/S  DELAY  TOPICS  FULL  REGION    STATE
 cut     -        -             -        -      -       -     lima      lost
-hub1    100      0             0        2ms    1       10%   paris     ready
+hub1    100      0             0        2ms    1       10%   paris     ready, 1,200 waiting
 hub2    850      0             0        3ms    1       85%   paris     nearly full
 idle    0        0             0        -      1       0%    paris     ready
 far     -        -             -        -      -       -     sydney    slow to respond

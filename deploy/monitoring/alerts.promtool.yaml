@@ -25,6 +25,24 @@ tests:
       - {eval_time: 30m, alertname: FreshetNearlyFull}
       - {eval_time: 30m, alertname: FreshetClusterDivided}
 
+  - name: viewers give up while they wait at one relay, and turn from HTTP/3 to TCP at another
+    interval: 1m
+    input_series:
+      - {series: 'freshet_relay_subscribes_total{job="freshet", instance="a", answer="live"}', values: "0+6000x20"}
+      - {series: 'freshet_relay_subscribes_total{job="freshet", instance="a", answer="overload"}', values: "0x20"}
+      - {series: 'freshet_relay_arrivals_abandoned_total{job="freshet", instance="a"}', values: "0+600x20"}
+      - {series: 'freshet_relay_subscribes_total{job="freshet", instance="b", answer="live"}', values: "0+6000x20"}
+      - {series: 'freshet_relay_arrivals_abandoned_total{job="freshet", instance="b"}', values: "0+60x20"}
+      - {series: 'freshet_relay_http3_capped_total{job="freshet", instance="b"}', values: "0+6000x20"}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: FreshetViewersTurnedAway
+        exp_alerts:
+          - exp_labels: {severity: critical, job: freshet, instance: a}
+            exp_annotations:
+              summary: "a rejects more than 5% of subscribe requests"
+              runbook: runbook.md#freshetviewersturnedaway
+
   - name: a relay that cannot join is no partition, until it becomes ready alone
     interval: 1m
     input_series:

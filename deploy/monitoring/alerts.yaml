@@ -47,7 +47,8 @@ groups:
       # that has left the range. The minimum count keeps a few requests on an idle relay from paging.
       - alert: FreshetViewersTurnedAway
         expr: |
-          (sum by (job, instance) (increase(freshet_relay_subscribes_total{answer="overload"}[5m]) or increase(freshet_relay_limit_hits_total{limit=~"connections|handshakes"}[5m])) > 10)
+          (sum by (job, instance) (increase(freshet_relay_subscribes_total{answer="overload"}[5m]) or increase(freshet_relay_limit_hits_total{limit=~"connections|handshakes"}[5m])
+              or increase(freshet_relay_arrivals_abandoned_total[5m])) > 10)
             > 0.05 * sum by (job, instance) (increase(freshet_relay_subscribes_total[5m]))
             unless on (job, instance) (changes(freshet_relay_ready[6m]) > 0 or changes(process_start_time_seconds{job=~"freshet.*"}[6m]) > 0)
         for: 2m

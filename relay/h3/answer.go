@@ -79,7 +79,7 @@ func (s *Server) awaitPlace(c *conn, r *http.Request) (*clients.Holder, error) {
 		}
 	}
 	admitted := make(chan *clients.Holder, 1)
-	waiter, err := s.requests.Enter(s.admission.client(c.quic.RemoteAddr()), size, func(place *clients.Holder) { admitted <- place })
+	waiter, err := s.requests.Enter(s.places.client(c.quic.RemoteAddr()), size, func(place *clients.Holder) { admitted <- place })
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package h3
 
 import (
 	"cmp"
-	"container/list"
 	"context"
 	"slices"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"github.com/quic-go/quic-go/http3"
 
 	"freshet/relay/clients"
+	"freshet/relay/internal/admission"
 	"freshet/relay/internal/fanout"
 )
 
@@ -22,7 +22,8 @@ type conn struct {
 	server *Server
 	loop   *loop
 	quic   *quic.Conn
-	evict  context.CancelFunc // ends the handshake, when quic-go gets the next packet or a timeout
+
+	arrival arrival
 
 	busy   atomic.Int32 // running handlers, and streams in the loop
 	empty  atomic.Int64 // when busy became 0, in nanoseconds since server.start
@@ -32,12 +33,10 @@ type conn struct {
 	entered   chan struct{}
 	enterOnce sync.Once
 
-	// Guarded by server.admission.mu.
-	holder    *clients.Holder // of its place among the connections
-	handshake *clients.Holder // of its place among the handshakes
-	pending   *list.Element   // in admission.pending
-	begun     time.Time
-	gone      bool
+	// Guarded by server.places.mu.
+	holder     *clients.Holder // of its place among the connections
+	identified bool            // its handshake has ended
+	gone       bool
 
 	// Owned by the loop.
 	groups     fanout.Groups[*stream]
@@ -60,7 +59,7 @@ func (s *Server) open(q *quic.Conn) {
 	c.quic = q
 	c.loop = s.pick()
 	c.empty.Store(int64(time.Since(s.start)))
-	if !s.admission.opened(c) {
+	if !s.places.opened(c) {
 		c.close(http3.ErrCodeNoError, "shutting down")
 		return
 	}
@@ -94,10 +93,14 @@ func (c *conn) waitForHandshake() bool {
 	select {
 	case <-c.quic.HandshakeComplete():
 	case <-c.quic.Context().Done():
-		c.close(http3.ErrCodeExcessiveLoad, "other connections are waiting") // if it was evicted
+		c.close(http3.ErrCodeExcessiveLoad, evictedReason) // if it was evicted
 		return false
 	}
-	if !c.server.admission.admit(c) {
+	if c.server.gate.Leave(&c.arrival.ticket) == admission.Outside {
+		c.close(http3.ErrCodeExcessiveLoad, evictedReason)
+		return false
+	}
+	if !c.server.places.identify(c) {
 		c.close(http3.ErrCodeExcessiveLoad, "too many connections from this address")
 		return false
 	}
@@ -174,13 +177,13 @@ func (d *departures) allow(now time.Duration, most int) bool {
 func (s *Server) sweep(ctx context.Context) {
 	for {
 		every := s.Idle / 4
-		draining := s.admission.isDraining()
+		draining := s.places.isDraining()
 		if draining {
 			every = 50 * time.Millisecond
 		}
 		select {
 		case <-time.After(every):
-		case <-s.admission.drainBegins():
+		case <-s.places.drainBegins():
 		case <-ctx.Done():
 			return
 		}
@@ -190,7 +193,7 @@ func (s *Server) sweep(ctx context.Context) {
 
 func (s *Server) sweepOnce(draining bool) {
 	now := time.Since(s.start)
-	for _, c := range s.admission.open() {
+	for _, c := range s.places.open() {
 		if c.busy.Load() > 0 {
 			continue
 		}

@@ -144,7 +144,7 @@ func TestHandshakesOfOneClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nw := newNetwork()
 		nw.Rough(0, time.Millisecond, 0)
-		p := serve(t, nw.endpoint(t, 1), func(s *Server) { s.Handshakes = 40 })
+		p := serve(t, nw.endpoint(t, 1), func(s *Server) { s.Handshakes, s.Handshake = 40, 8*time.Second })
 		tr := &quic.Transport{Conn: deaf{nw.endpoint(t, 2)}}
 		ctx, cancel := context.WithCancel(context.Background())
 		for range 100 {
@@ -156,7 +156,7 @@ func TestHandshakesOfOneClient(t *testing.T) {
 			t.Errorf("%d handshakes and %d refused, want 14 and the others", stats.Handshakes, stats.RefusedHandshakes)
 		}
 		other := p.dial(nw.endpoint(t, 3), nil).Subscribe()
-		time.Sleep(time.Second)
+		time.Sleep(5 * time.Second) // for which a handshake keeps its place
 		neighbour := simnet.NewBlockingSimConn(&net.UDPAddr{IP: net.IPv4(10, 0, 0, 2), Port: 4431}, nw)
 		same := p.dial(neighbour, nil).Subscribe()
 		p.topic.Send("through")
@@ -492,10 +492,10 @@ func testBurst(t *testing.T, clients int32, handshakes int) {
 		})
 	}
 	within(t, "all have come", func() bool { return arrived.Load() == clients })
-	p.admission.mu.Lock() // so that accepting a connection waits
+	p.places.mu.Lock() // so that accepting a connection waits
 	close(gate)
 	dialed.Wait()
-	p.admission.mu.Unlock()
+	p.places.mu.Unlock()
 	close(accept)
 	served.Wait()
 }

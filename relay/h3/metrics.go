@@ -27,6 +27,7 @@ func (s *Server) Collect(to chan<- prometheus.Metric) {
 	gauge("freshet_relay_http3_subscribers", "Subscribers over HTTP/3.", stats.Streams)
 	gauge("freshet_relay_http3_subscribers_behind", "Subscribers over HTTP/3 that wait for the network.", stats.Detached)
 	counter("freshet_relay_http3_connections_total", "HTTP/3 connections that were opened.", stats.Opened)
+	counter("freshet_relay_http3_capped_total", "HTTP/3 connections refused for lack of memory, whose browsers use TCP.", s.stats.refused[refusedCap].Load())
 	counter("freshet_relay_http3_retries_total", "Peers that had to prove their address before a handshake.", stats.Retries)
 	counter("freshet_relay_http3_too_early_total", "Requests that came too early in a handshake to be safe, answered 425.", stats.Early)
 }

@@ -15,7 +15,10 @@ import (
 	"github.com/quic-go/quic-go/http3"
 
 	"freshet/relay/clients"
+	"freshet/relay/internal/admission"
 	"freshet/relay/internal/fanout"
+	"freshet/relay/internal/gate"
+	"freshet/relay/internal/quicpolicy"
 	"freshet/relay/push"
 )
 
@@ -30,6 +33,8 @@ type Server struct {
 	// address tokens (8.1.3). It has at least 32 bytes, the same for all processes that serve one address. none = random, so that a
 	// client of a dead process waits for its idle timeout.
 	Secret []byte
+	// Policy is what a relay derives for QUIC from its memory and its pulses. nil = no further limits.
+	Policy *quicpolicy.Policy
 
 	// Departures is how many streams a connection may end before they have lasted for 10 seconds; each second gives it a tenth of them
 	// back. Beyond, the connection is closed, as after a rapid reset of HTTP/2. 0 = Streams.
@@ -45,7 +50,8 @@ type Server struct {
 	loops      []*loop
 	schedulers []*fanout.Scheduler[*stream] // of the loops
 	http3      *http3.Server
-	admission  admission
+	places     places
+	gate       *gate.Gate
 	stats      counters
 	requests   *clients.Queue // in their handlers
 
@@ -63,11 +69,17 @@ func (s *Server) setup() {
 		s.SetDefaults()
 		s.Departures = cmp.Or(s.Departures, s.Streams)
 		s.UnsentBytes = cmp.Or(s.UnsentBytes, 16<<10)
+		s.Policy = cmp.Or(s.Policy, new(quicpolicy.Policy))
 		s.Idle = cmp.Or(s.Idle, 30*time.Second)
 		s.Handshake = cmp.Or(s.Handshake, 5*time.Second)
 
 		s.start = time.Now()
-		s.admission.init(s)
+		s.places.init(s)
+		s.gate = gate.New(
+			// A client gives up a handshake that is silent for about as long as we do, and does not say so.
+			admission.Config{Silence: 2 * s.Handshake, Wait: s.Handshake * 4 / 5, Known: s.Reserve.Addresses()},
+			admission.Limits{Handshakes: s.Handshakes, AddressShare: s.AddressShare},
+		)
 		s.requests = clients.NewQueue(s.Requests, s.WaitingBytes, s.AddressShare) // a handler may wait for its client as long as Stall
 		for i := range s.Loops {
 			s.loops = append(s.loops, newLoop(s, i))
@@ -88,13 +100,13 @@ func (s *Server) listen() (*quic.Transport, *quic.EarlyListener, error) {
 	s.adviseBuffers(s.Packets)
 	t := &quic.Transport{
 		Conn:                concurrent(s.Packets),
-		VerifySourceAddress: func(net.Addr) bool { return s.admission.doubtful() },
-		ConnContext:         s.admission.arrive,
+		VerifySourceAddress: func(net.Addr) bool { return s.isDoubtful() },
+		ConnContext:         s.arrive,
 	}
 	if err := s.deriveKeys(t); err != nil {
 		return nil, nil, err
 	}
-	l, err := t.ListenEarly(http3.ConfigureTLSConfig(s.TLS), s.quicConfig())
+	l, err := t.ListenEarly(s.gated(http3.ConfigureTLSConfig(s.TLS)), s.quicConfig())
 	if err != nil {
 		return nil, nil, fmt.Errorf("listen for QUIC on %s: %w", s.Packets.LocalAddr(), err)
 	}
@@ -136,6 +148,8 @@ func (s *Server) quicConfig() *quic.Config {
 	}
 	c := proxied.Clone()
 	c.MaxIncomingStreams = min(c.MaxIncomingStreams, strangerStreams)
+	c.MaxIdleTimeout = s.Policy.IdleTimeout(s.Idle)
+	c.KeepAlivePeriod = c.MaxIdleTimeout / 2
 	c.GetConfigForClient = func(info *quic.ClientInfo) (*quic.Config, error) {
 		if s.Proxies.Has(clients.AddrOf(info.RemoteAddr)) {
 			return proxied, nil
@@ -149,13 +163,13 @@ func (s *Server) quicConfig() *quic.Config {
 func (s *Server) SetAddressShare(share float64) {
 	s.setup()
 	s.requests.SetShare(share)
-	s.SetHandshakes(s.admission.handshakes.Most(), share)
+	s.SetHandshakes(s.gate.Limits().Handshakes, share)
 }
 
 // SetHandshakes changes Options.Handshakes, and the share of them that one client may have.
 func (s *Server) SetHandshakes(most int, share float64) {
 	s.setup()
-	s.admission.handshakes.Resize(most, share)
+	s.gate.SetLimits(admission.Limits{Handshakes: most, AddressShare: share})
 }
 
 // Leave refuses new connections (CONNECTION_REFUSED), and sends GOAWAY on the others (RFC 9114 5.2), so that clients open nothing new.
@@ -163,14 +177,15 @@ func (s *Server) SetHandshakes(most int, share float64) {
 func (s *Server) Leave() {
 	s.setup()
 	s.leaving.Do(func() {
-		s.admission.refuseNew()
-		s.admission.endHandshakes()
+		s.places.refuseNew()
+		s.gate.Drain()
+		s.places.endHandshakes()
 		// Only http3.Server.Shutdown sends GOAWAY. It waits until the clients close their connections, which some never do. So it waits in
 		// a goroutine, and this package closes them.
 		over, cancel := context.WithCancel(context.Background())
 		s.stopShutdown = cancel
 		s.shutdown.Go(func() { _ = s.http3.Shutdown(over) })
-		s.admission.beginDrain()
+		s.places.beginDrain()
 	})
 }
 
@@ -192,7 +207,8 @@ func (s *Server) Run(ctx context.Context) error {
 	defer stopAccepting()
 	failed := make(chan error, mostAcceptors)
 	var acceptors sync.WaitGroup
-	for range min(mostAcceptors, s.Handshakes) {
+	acceptors.Go(func() { s.gate.Run(accepting) })
+	for range min(mostAcceptors, s.Policy.Handshakes(s.Handshakes)) {
 		acceptors.Go(func() { failed <- s.accept(accepting, listener) })
 	}
 	sweeping, stopSweep := context.WithCancel(context.Background())
@@ -214,6 +230,7 @@ func (s *Server) Run(ctx context.Context) error {
 	loops.Wait()
 	stopAccepting()
 	acceptors.Wait()
+	s.gate.Close()
 	listener.Close()
 	transport.Close()
 	return err
@@ -245,12 +262,12 @@ func (s *Server) drain() {
 	timeUp := time.NewTimer(s.Drain)
 	defer timeUp.Stop()
 	select {
-	case <-s.admission.empty():
+	case <-s.places.empty():
 	case <-timeUp.C:
 		for _, l := range s.loops {
 			l.push(endStreams{})
 		}
-		s.admission.closeAll()
+		s.places.closeAll()
 	}
 	s.serving.Wait()
 	s.stopShutdown()

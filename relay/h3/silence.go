@@ -41,7 +41,7 @@ func (c *conn) isSilent(stats *quic.ConnectionStats) bool {
 		*q = silence{packets: stats.PacketsReceived}
 	}
 	return q.since > 0 && c.loop.elapsed-q.since >= max(silentAfter, 4*stats.SmoothedRTT) &&
-		c.quic.Context().Err() == nil && !c.server.admission.isDraining() // a drain does not wait for silent clients
+		c.quic.Context().Err() == nil && !c.server.places.isDraining() // a drain does not wait for silent clients
 }
 
 // setAside keeps c, whose client is silent, until that is heard of again.

@@ -12,6 +12,7 @@ type counters struct {
 	stalled     atomic.Uint64
 	early       atomic.Uint64
 	retries     atomic.Uint64
+	abandoned   atomic.Uint64 // waiters that timed out
 	refused     [refusals]atomic.Uint64
 }
 
@@ -38,12 +39,12 @@ type Stats struct {
 func (s *Server) Stats() Stats {
 	s.setup()
 	c := &s.stats
-	s.admission.mu.Lock()
-	connections := s.admission.count
-	s.admission.mu.Unlock()
+	s.places.mu.Lock()
+	connections := s.places.count
+	s.places.mu.Unlock()
 	return Stats{
 		Connections:       connections,
-		Handshakes:        s.admission.handshakes.Taken(),
+		Handshakes:        s.gate.Counts().All,
 		Streams:           c.streams.Load(),
 		Detached:          c.detached.Load(),
 		Silent:            c.silent.Load(),
@@ -60,4 +61,10 @@ func (s *Server) Stats() Stats {
 		RefusedRequests:   c.refused[refusedRequests].Load(),
 		RefusedDepartures: c.refused[refusedDepartures].Load(),
 	}
+}
+
+// Arrivals returns how many connections wait for their key exchange, and how many have timed out while they did.
+func (s *Server) Arrivals() (waiting int, abandoned uint64) {
+	s.setup()
+	return s.gate.Counts().Waiting, s.stats.abandoned.Load()
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"freshet/relay/clients"
 	"freshet/relay/internal/overload"
 )
 
@@ -51,7 +52,7 @@ func (l *listener) run() {
 		nc, err := l.net.Accept()
 		if err == nil {
 			delay = 0
-			e.admission.lacksDescriptors.Store(!e.spares.refill())
+			e.places.lacksDescriptors.Store(!e.spares.refill())
 			l.admit(nc)
 			continue
 		}
@@ -84,22 +85,28 @@ func (l *listener) run() {
 	}
 }
 
-// admit starts the handshake of a connection, or refuses it.
+// admit finds a place for a connection, or refuses it. It never waits, so that the queue is the
+// gate's and not the kernel's.
 func (l *listener) admit(nc net.Conn) {
 	e := l.engine
 	e.counters.accepted.Add(1)
 	c := newConn(e, l.net.Addr(), nc)
-	begin := func() {
-		setSocketOptions(nc, e.UnsentBytes, e.Unacked)
-		e.workers.run(&e.arrivals, func() { c.setUp(l) })
+	err := e.places.add(c)
+	if err == clients.ErrFull && e.gate.GiveWay() {
+		e.places.lacksDescriptors.Store(!e.spares.refill())
+		err = e.places.add(c)
 	}
-	switch why := e.admission.admit(c, l.stopped(), begin); why {
-	case mustWait:
-	case admitted:
-		begin()
+	switch {
+	case err == nil:
+		l.arrive(c)
+	case err == clients.ErrShare:
+		e.counters.refused[refusedAddress].Add(1)
+		l.refuse(nc, addressDetail)
+	case e.places.enterReserve(c):
+		e.workers.run(&e.arrivals, func() { c.setUpGuest(l) })
 	default:
-		e.counters.refused[why].Add(1)
-		l.refuse(nc)
+		e.counters.refused[refusedFull].Add(1)
+		l.refuse(nc, e.places.fullDetail())
 	}
 }
 
@@ -110,7 +117,7 @@ const (
 
 // refuse closes a connection so that the client does not take it for a crash: without TLS it gets an answer, with TLS a FIN. If a
 // connection is closed with unread bytes, the client gets a RST instead, and may lose the answer.
-func (l *listener) refuse(nc net.Conn) {
+func (l *listener) refuse(nc net.Conn, detail string) {
 	half, ok := nc.(interface{ CloseWrite() error })
 	if !ok || l.refusing.Add(1) > maxRefusing {
 		if ok {
@@ -123,14 +130,14 @@ func (l *listener) refuse(nc net.Conn) {
 		defer l.refusing.Add(-1)
 		defer nc.Close()
 		_ = nc.SetDeadline(time.Now().Add(refusalLinger))
-		l.sayBusy(nc)
+		l.sayBusy(nc, detail)
 		_ = half.CloseWrite()
 		_, _ = io.CopyN(io.Discard, nc, 16<<10)
 	})
 }
 
 // sayBusy answers a request in HTTP/1.1 on a connection without TLS.
-func (l *listener) sayBusy(nc net.Conn) {
+func (l *listener) sayBusy(nc net.Conn, detail string) {
 	if l.secure != nil {
 		return
 	}
@@ -140,7 +147,7 @@ func (l *listener) sayBusy(nc net.Conn) {
 	}
 	var w bufferedResponse
 	w.reset()
-	overload.Respond(&w, request, l.engine.CORS, busyDetail)
+	overload.Respond(&w, request, l.engine.CORS, detail)
 	response, _ := w.finish(false)
 	if request.Method == http.MethodHead {
 		response = response[:len(response)-len(w.body)]

@@ -12,13 +12,10 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -73,6 +70,9 @@ func TestConnectionsAreLimited(t *testing.T) {
 		}
 		if got := resp.Header.Get("Cache-Control"); got != "no-store, private" {
 			t.Errorf("Cache-Control is %q", got)
+		}
+		if body, _ := io.ReadAll(resp.Body); !strings.Contains(string(body), "as limits.connections allows") {
+			t.Errorf("the body does not name the limit: %s", body)
 		}
 		// An EventSource gives up for ever on a 503.
 		browser := dial(t, s.plain)
@@ -156,67 +156,6 @@ func TestAddressesShare(t *testing.T) {
 	}
 }
 
-// A crowd behind one address is served in turn: nobody is refused, and an address of its own is not behind it.
-func TestHandshakesOfOneAddressTakeTurns(t *testing.T) {
-	const each, crowd = 4, 40
-	var a admission
-	a.init(nil, clients.NewQuota(100, 0.8), clients.NewTurns(5, 0.8))
-	e := &Engine{}
-	one, other := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, &net.TCPAddr{IP: net.IPv4(192, 0, 2, 2)}
-	var begun []*conn
-	come := func(from net.Addr) (*conn, refusal) {
-		c := &conn{engine: e, remote: from, accepted: time.Now()}
-		why := a.admit(c, nil, func() { begun = append(begun, c) })
-		if why == admitted {
-			begun = append(begun, c)
-		}
-		return c, why
-	}
-	var all []*conn
-	for i := range crowd {
-		c, why := come(one)
-		if want := map[bool]refusal{true: admitted, false: mustWait}[i < each]; why != want {
-			t.Fatalf("connection %d: %v, want %v", i, why, want)
-		}
-		all = append(all, c)
-	}
-	stranger, why := come(other)
-	if why != admitted {
-		t.Fatalf("another address: %v", why)
-	}
-	a.endHandshake(stranger)
-	for i := 0; i < len(begun); i++ { // each that ends lets the next begin
-		if open, handshakes := a.counts(); open != crowd+1 || handshakes > each {
-			t.Fatalf("%d connections, %d handshakes", open, handshakes)
-		}
-		a.endHandshake(begun[i])
-	}
-	begun = slices.DeleteFunc(begun, func(c *conn) bool { return c == stranger })
-	if !slices.Equal(begun, all) {
-		t.Errorf("%d of %d began, or not in the order they came", len(begun), crowd)
-	}
-	if _, handshakes := a.counts(); handshakes != 0 || len(a.waiters) != 0 {
-		t.Errorf("%d handshakes and %d waiters are left", handshakes, len(a.waiters))
-	}
-}
-
-// With a larger share, an address that has waiters begins more handshakes.
-func TestSetAddressShare(t *testing.T) {
-	e := &Engine{Options: push.Options{Handshakes: 10, AddressShare: 0.1}}
-	e.setup()
-	come := func() refusal {
-		here, _ := net.Pipe() // the engine closes it when others have waited for long
-		return e.admission.admit(&conn{engine: e, net: here, remote: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}}, nil, func() {})
-	}
-	if a, b := come(), come(); a != admitted || b != mustWait {
-		t.Fatalf("two connections: %v, %v", a, b)
-	}
-	e.SetAddressShare(0.2)
-	if a, b := come(), come(); a != admitted || b != mustWait {
-		t.Errorf("two more: %v, %v", a, b)
-	}
-}
-
 // Clients that connect and say nothing hold the places for handshakes; clients that come then
 // takes the place of the oldest of them.
 func TestSilentClientsGiveWay(t *testing.T) {
@@ -224,8 +163,6 @@ func TestSilentClientsGiveWay(t *testing.T) {
 		t.Skip("depends on real time")
 	}
 	e := &Engine{Options: push.Options{Handler: empty, Loops: 2, Handshakes: 10, AddressShare: 1, Places: clients.NewQuota(100, 1)}}
-	e.setup()
-	e.admission.patience = 20 * time.Millisecond
 	s := serve(t, e)
 	var silent []net.Conn
 	for i := range 10 {
@@ -236,6 +173,8 @@ func TestSilentClientsGiveWay(t *testing.T) {
 		silent = append(silent, nc)
 	}
 	wait(t, "all places to be taken", func() bool { return e.Stats().Handshakes == 10 })
+	silentSince := time.Now()
+	wait(t, "their second to pass", func() bool { return time.Since(silentSince) > time.Second })
 	for _, p := range protocols {
 		if !answers(t, s, p) {
 			t.Errorf("%s: no answer", p)
@@ -249,57 +188,6 @@ func TestSilentClientsGiveWay(t *testing.T) {
 		t.Errorf("%d handshakes, the limit is 10", n)
 	}
 }
-
-// A client whose silent connections wait for one another does not keep others waiting, nor do others keep it waiting for ever.
-func TestSilentCrowdGivesWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const room = 10
-		var a admission
-		a.init(nil, clients.NewQuota(1000, 0.5), clients.NewTurns(room, 0.5))
-		e := &Engine{}
-		come := func(host byte) (begun *atomic.Bool) {
-			begun = new(atomic.Bool)
-			c := newConn(e, nil, silentFrom{host: host})
-			if a.admit(c, nil, func() { begun.Store(true) }) == admitted {
-				begun.Store(true)
-			}
-			return begun
-		}
-		var crowd []*atomic.Bool
-		for range 100 {
-			crowd = append(crowd, come(1), come(2))
-		}
-		time.Sleep(a.patience)
-		for i := range room {
-			if began := time.Now(); !come(3+byte(i)).Load() || time.Since(began) > 0 {
-				t.Fatalf("client %d had to wait for %v", i, time.Since(began))
-			}
-		}
-		served := func() (n int) {
-			for _, begun := range crowd {
-				if begun.Load() {
-					n++
-				}
-			}
-			return n
-		}
-		if n := served(); n != room {
-			t.Errorf("%d of the crowd have begun, want %d", n, room)
-		}
-		time.Sleep(10 * time.Minute)
-		if n := served(); n != len(crowd) {
-			t.Errorf("%d of the crowd had a turn, want all %d", n, len(crowd))
-		}
-	})
-}
-
-// silentFrom is a connection from an address.
-type silentFrom struct {
-	pipeEnd
-	host byte
-}
-
-func (s silentFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, s.host)} }
 
 func TestHandshakesEndInTime(t *testing.T) {
 	if testing.Short() {

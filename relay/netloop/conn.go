@@ -1,7 +1,6 @@
 package netloop
 
 import (
-	"container/list"
 	"crypto/tls"
 	"net"
 	"sync/atomic"
@@ -20,7 +19,6 @@ type conn struct {
 	// Static after construction.
 	engine   *Engine
 	listener net.Addr
-	accepted time.Time
 	remote   net.Addr       // of the client; a proxy may name another one during the handshake
 	secure   *tls.Conn      // over this conn; nil = plain; set by the handshake
 	guest    *reserve.Guest // nil = it has had an ordinary place from the start
@@ -29,15 +27,12 @@ type conn struct {
 	net    net.Conn    // nil after handOver
 	prefix []byte      // read already, to be returned by the next Read
 	idle   atomic.Bool // net/http is about to set the deadline for the next request
-	paced  bool        // the TLS handshake has passed its pacer
 
-	// Guarded by admission.mu.
-	holder    *clients.Holder // of its place among the connections; nil = it is in the reserve
-	handshake *clients.Holder // of its place among the handshakes
-	pending   *list.Element   // in admission.pending
-	heldBack  time.Duration   // by the pacer
-	inPacer   bool
-	left      bool
+	computingSince time.Duration // the start of the key exchange, since the engine's; 0 = none is in progress
+
+	// Guarded by places.mu.
+	holder *clients.Holder // of its place among the connections; nil = it is in the reserve
+	left   bool
 
 	// Owned by the loop, from handOver on.
 	loop             *loop
@@ -88,7 +83,7 @@ const (
 )
 
 func newConn(e *Engine, listener net.Addr, nc net.Conn) *conn {
-	c := &conn{engine: e, listener: listener, net: nc, remote: nc.RemoteAddr(), accepted: time.Now()}
+	c := &conn{engine: e, listener: listener, net: nc, remote: nc.RemoteAddr()}
 	c.alarm.Owner, c.groups.Conn = c, c
 	return c
 }
@@ -103,12 +98,7 @@ func (c *conn) Read(p []byte) (int, error) {
 		return n, nil
 	}
 	if c.net != nil {
-		n, err := c.net.Read(p)
-		if n > 0 && c.secure != nil && !c.paced {
-			c.paced = true
-			c.paceHandshake()
-		}
-		return n, err
+		return c.net.Read(p)
 	}
 	if c.socket == nil {
 		return 0, net.ErrClosed
@@ -123,6 +113,7 @@ func (c *conn) Read(p []byte) (int, error) {
 func (c *conn) Write(p []byte) (int, error) {
 	switch {
 	case c.net != nil:
+		c.endComputing()
 		return c.net.Write(p)
 	case c.socket == nil:
 		return 0, net.ErrClosed
@@ -140,7 +131,7 @@ func (c *conn) Close() error {
 		return nil
 	}
 	err := c.net.Close()
-	c.engine.admission.remove(c)
+	c.engine.places.remove(c)
 	return err
 }
 

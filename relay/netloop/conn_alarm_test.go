@@ -194,7 +194,7 @@ func TestPrefaceMustComeInTime(t *testing.T) {
 	if !c.socket.closed {
 		t.Error("not closed after it lingered")
 	}
-	if open, _ := r.e.admission.counts(); open != 0 {
+	if open := r.e.places.count(); open != 0 {
 		t.Errorf("%d connections are counted", open)
 	}
 }

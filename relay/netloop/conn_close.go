@@ -72,7 +72,7 @@ func (c *conn) abort(cause error) {
 	*c.peerSlot() = peerInfo{}
 	l.conns.remove(c)
 	l.connections.Add(-1)
-	c.engine.admission.remove(c)
+	c.engine.places.remove(c)
 }
 
 // reset is abort with a TCP reset instead of FIN.

@@ -3,7 +3,7 @@
 // A goroutine for each connection costs more than most subscribers of an event stream are ever sent. Here a connection belongs to a loop,
 // which is one goroutine, and there is one loop for each core:
 //
-//	listener ─▶ accept ─▶ handshake (TLS, or a look at the first bytes)
+//	accept ─▶ arrival ──▶ handshake (TLS, or a look at the first bytes)
 //	                         │                        │
 //	                   HTTP/2│                HTTP/1.1│
 //	                         ▼                        ▼
@@ -20,6 +20,9 @@
 // A loop owns its connections, their streams, and the Body of each stream that [Engine.Take] has taken over. It needs no locks: other
 // goroutines give it tasks through its inbox. Each listener has a goroutine, and so has each handshake; their number is bounded. Handlers
 // of other requests run in goroutines, and what they write is sent by the loop.
+//
+// A listener accepts at once. Until its key exchange, a connection is an arrival: it has no TLS state, and on Linux no goroutine. Package
+// admission decides when it starts, or gives way. A connection without TLS starts as soon as its first line has come.
 //
 // An HTTP/1.1 connection stays on the goroutine of its handshake while it sends only small POSTs; see [Engine.Small]. Any other request
 // hands it to net/http.

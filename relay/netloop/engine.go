@@ -14,7 +14,9 @@ import (
 
 	"freshet/relay/clients"
 	"freshet/relay/h2"
+	"freshet/relay/internal/admission"
 	"freshet/relay/internal/fanout"
+	"freshet/relay/internal/gate"
 	"freshet/relay/push"
 )
 
@@ -38,7 +40,7 @@ type Engine struct {
 	UnsentBytes int
 
 	Idle       time.Duration // a connection without a request for this long is closed; 0 = 3 min
-	Handshake  time.Duration // from accept to the end of the TLS handshake, and from there of the HTTP/2 preface; 0 = 10 s
+	Handshake  time.Duration // for each of the ClientHello, the TLS handshake once it has its turn, and the HTTP/2 preface; 0 = 10 s
 	HeaderRead time.Duration // from the first byte of a request's header, or of a frame, to its last; 0 = 10 s
 	Unacked    time.Duration // a connection whose bytes stay unacknowledged for this long is closed (TCP_USER_TIMEOUT, Linux only); 0 = Stall, at least 30 s
 
@@ -56,7 +58,9 @@ type Engine struct {
 	endKeeping  context.CancelFunc
 	lastAnswers time.Duration // for handlers to answer after requestBase has ended
 
-	admission admission
+	places    places
+	gate      *gate.Gate
+	watcher   watcher
 	untaken   *clients.Quota
 	counters  counters
 	spares    spares
@@ -89,8 +93,11 @@ func (e *Engine) setup() {
 		e.start = time.Now()
 		e.untaken = clients.NewQuota(e.Untaken, e.AddressShare)
 		e.requests = clients.NewQueue(e.Requests, e.WaitingBytes, e.AddressShare) // a handler may wait for its client as long as Stall
-		e.admission.init(e.Proxies, e.Places, clients.NewTurns(e.Handshakes, e.AddressShare))
-		e.admission.reserve = e.Reserve
+		e.places = places{proxies: e.Proxies, quota: e.Places, reserve: e.Reserve}
+		e.gate = gate.New(
+			admission.Config{Silence: e.Handshake, Wait: longestWait, Known: e.Reserve.Addresses()},
+			admission.Limits{Handshakes: e.Handshakes, AddressShare: e.AddressShare},
+		)
 		e.requestBase, e.cancelBase = context.WithCancelCause(context.Background())
 		e.lastAnswers = cmp.Or(e.lastAnswers, 100*time.Millisecond)
 		e.keepAlive, e.endKeeping = context.WithCancel(context.Background())
@@ -145,19 +152,20 @@ func (e *Engine) SetAddressShare(share float64) {
 	e.setup()
 	e.untaken.Resize(e.Untaken, share)
 	e.requests.SetShare(share)
-	e.SetHandshakes(e.admission.handshakes.Most(), share)
+	e.SetHandshakes(e.gate.Limits().Handshakes, share)
 }
 
 // SetHandshakes changes Options.Handshakes, and the share of them that one client may have.
 func (e *Engine) SetHandshakes(most int, share float64) {
 	e.setup()
-	e.admission.handshakes.Resize(most, share)
+	e.gate.SetLimits(admission.Limits{Handshakes: most, AddressShare: share})
 }
 
 // Leave sends GOAWAY to HTTP/2 clients (RFC 9113 6.8), so that they open nothing new, and has HTTP/1.1 connections end after their answer.
 // Streams go on. A client that connects later gets one answer before the GOAWAY, so that a handler can say when to come back.
 func (e *Engine) Leave() {
 	e.setup()
+	e.gate.Drain()
 	e.http1.SetKeepAlivesEnabled(false)
 	e.endKeeping()
 	e.mu.Lock()
@@ -179,13 +187,11 @@ func (e *Engine) tell(t task) {
 // everything that it started has ended.
 func (e *Engine) Run(ctx context.Context) error {
 	e.setup()
-	for _, l := range e.loops {
-		if err := l.open(); err != nil {
-			for _, l := range e.loops {
-				l.shut()
-			}
-			return fmt.Errorf("start event loop: %w", err)
+	if err := e.openPollers(); err != nil {
+		for _, l := range e.loops {
+			l.shut()
 		}
+		return fmt.Errorf("start event loop: %w", err)
 	}
 	e.workers.start()
 	defer e.workers.stop()
@@ -200,6 +206,10 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 	var http1 sync.WaitGroup
 	http1.Go(func() { _ = e.http1.Serve(e.inProcess) })
+	untilDrained, stopAdmitting := context.WithCancel(context.Background())
+	var admitting sync.WaitGroup
+	admitting.Go(func() { e.gate.Run(untilDrained) })
+	admitting.Go(func() { e.watcher.run(untilDrained) })
 
 	e.mu.Lock()
 	e.running = true
@@ -226,6 +236,8 @@ func (e *Engine) Run(ctx context.Context) error {
 	e.accepting.Wait()
 	e.spares.close()
 	e.drain()
+	stopAdmitting()
+	admitting.Wait()
 	e.arrivals.Wait()
 	e.tell(stopLoop{})
 	loops.Wait()
@@ -241,21 +253,34 @@ func (e *Engine) Run(ctx context.Context) error {
 	return err
 }
 
+func (e *Engine) openPollers() error {
+	for _, l := range e.loops {
+		if err := l.open(); err != nil {
+			return err
+		}
+	}
+	if e.Portable {
+		return nil
+	}
+	return e.watcher.open()
+}
+
 // drain waits until everything has ended by itself, or ends it when the time is over.
 func (e *Engine) drain() {
 	deadline, cancel := context.WithTimeout(context.Background(), e.Drain)
 	defer cancel()
+	e.gate.Drain()
 	e.tell(drainLoop{})
 	e.endKeeping()
 	_ = e.http1.Shutdown(deadline) // waits for its requests, but not for streams, which Take has taken over
 	select {
-	case <-e.admission.empty():
+	case <-e.places.empty():
 	case <-deadline.Done():
-		e.admission.closeHandshakes()
+		e.gate.Close()
 	}
 	e.cancelBase(push.ErrShutdown)
 	select {
-	case <-e.admission.empty():
+	case <-e.places.empty():
 	case <-time.After(e.lastAnswers):
 	}
 }

@@ -99,7 +99,7 @@ func (c *conn) begin(s *stream, fields []hpack.HeaderField, end bool) {
 		size += e.BodyBytes
 	}
 	var err error
-	if x.waiter, err = e.requests.Enter(e.admission.client(c), size, x.start); err != nil {
+	if x.waiter, err = e.requests.Enter(e.places.client(c), size, x.start); err != nil {
 		c.refuse(s, err)
 		return
 	}
@@ -235,7 +235,7 @@ func (x *exchange) run(l *loop) {
 
 // finishAnswer has the rest of a complete answer sent, unless too many of them wait for their clients.
 func (c *conn) finishAnswer(x *exchange) {
-	holder, err := c.engine.untaken.Take(c.engine.admission.client(c))
+	holder, err := c.engine.untaken.Take(c.engine.places.client(c))
 	if err != nil {
 		c.engine.counters.refuseRequest(err)
 		x.stream.h2.Reset(http2.ErrCodeEnhanceYourCalm)

@@ -5,50 +5,12 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"net"
 	"slices"
 	"time"
 
 	"golang.org/x/net/http2"
-
-	"freshet/relay/clients"
 )
-
-// setUp does the handshake of a new connection, and gives it to a loop for HTTP/2, or to net/http for HTTP/1.1. It runs in a goroutine of
-// its own, and blocks.
-func (c *conn) setUp(l *listener) {
-	if c.engine.Proxies.Has(clients.AddrOf(c.remote)) && !c.identify(l) {
-		return
-	}
-	c.connect(l)
-}
-
-// identify reads for which client a proxy has opened the connection, and counts it for that client. It returns false if the client may not
-// have it, or has to wait.
-func (c *conn) identify(l *listener) bool {
-	e := c.engine
-	_ = c.net.SetDeadline(c.accepted.Add(e.Handshake))
-	client, rest, err := clients.ReadHeader(c.net)
-	if err != nil {
-		c.fail(err)
-		return false
-	}
-	c.prefix = rest
-	if client == nil {
-		return true
-	}
-	c.remote = client
-	switch why := e.admission.identify(c, func() { e.workers.run(&e.arrivals, func() { c.connect(l) }) }); why {
-	case admitted:
-		return true
-	case mustWait:
-	default:
-		if c.guest == nil { // a guest is counted when it is closed
-			e.counters.refused[why].Add(1)
-		}
-		l.refuse(c)
-	}
-	return false
-}
 
 // fail ends a connection before its first request.
 func (c *conn) fail(err error) {
@@ -57,17 +19,13 @@ func (c *conn) fail(err error) {
 	_ = c.Close()
 }
 
-// connect is setUp after the client is known.
-func (c *conn) connect(l *listener) {
+// connect takes the results of negotiate, and gives the connection to a loop for HTTP/2, or to net/http for HTTP/1.1.
+func (c *conn) connect(multiplexed bool, err error) {
 	e := c.engine
-	deadline := c.accepted.Add(e.Handshake)
-	_ = c.net.SetDeadline(deadline)
-	multiplexed, err := c.negotiate(l.secure, deadline)
 	if err != nil {
 		c.fail(err)
 		return
 	}
-	e.admission.endHandshake(c)
 	_ = c.net.SetDeadline(time.Time{})
 	if !multiplexed {
 		c.net = quiet(c.net)
@@ -76,7 +34,9 @@ func (c *conn) connect(l *listener) {
 	}
 	// The loop waits for the client's preface, for Engine.Handshake at most.
 	if err := c.handOver(e.pick()); err != nil {
-		e.Log.Warn("connection not handed over", "err", err)
+		if !errors.Is(err, net.ErrClosed) { // which a guest is when it loses its place
+			e.Log.Warn("connection not handed over", "err", err)
+		}
 		_ = c.Close()
 		return
 	}
@@ -86,10 +46,17 @@ func (c *conn) connect(l *listener) {
 	}
 }
 
-// negotiate finds out whether the client speaks HTTP/2.
-func (c *conn) negotiate(secure *tls.Config, deadline time.Time) (h2 bool, err error) {
+// negotiate does the handshake, and finds out whether the client speaks HTTP/2. It blocks.
+func (c *conn) negotiate(secure *tls.Config) (h2 bool, err error) {
+	e := c.engine
+	setSocketOptions(c.net, e.UnsentBytes, e.Unacked)
+	deadline := time.Now().Add(e.Handshake)
+	_ = c.net.SetDeadline(deadline)
 	if secure == nil {
 		return c.sniff()
+	}
+	if c.guest == nil { // a guest's ClientHello may still be on its way
+		c.computingSince = time.Since(e.start)
 	}
 	c.secure = tls.Server(c, secure)
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
@@ -100,13 +67,21 @@ func (c *conn) negotiate(secure *tls.Config, deadline time.Time) (h2 bool, err e
 	return c.secure.ConnectionState().NegotiatedProtocol == http2.NextProtoTLS, nil
 }
 
+// endComputing is called before each blocking write. The first one follows the key exchange.
+func (c *conn) endComputing() {
+	if c.computingSince != 0 {
+		c.engine.gate.Computed(time.Since(c.engine.start) - c.computingSince)
+		c.computingSince = 0
+	}
+}
+
 var errNotHTTP = errors.New("netloop: neither HTTP/2's preface nor a request line of HTTP/1.1")
 
 // sniff reads the preface of HTTP/2, or another first line, and leaves it to be read again. A line without a version of HTTP is an error,
 // and gets no answer: that would be HTTP/1.1, and the client may have tried to speak HTTP/2 (RFC 9113 3.4).
 func (c *conn) sniff() (h2 bool, err error) {
 	const preface = http2.ClientPreface
-	first := make([]byte, 0, 512)
+	first := make([]byte, 0, max(512, len(c.prefix)))
 	for {
 		n, err := c.Read(first[len(first):cap(first)])
 		first = first[:len(first)+n]
@@ -140,9 +115,6 @@ func firstLine(come []byte, most int) (done bool, err error) {
 	}
 	return true, nil
 }
-
-// abortHandshake makes setUp fail. The caller holds admission.mu, and c is in its list, so c.net is not handed over yet.
-func (c *conn) abortHandshake() { c.net.Close() }
 
 // handOver gives the connection to a loop. From now on only the loop reads, writes and closes it.
 func (c *conn) handOver(l *loop) error {

@@ -37,7 +37,6 @@ type loop struct {
 
 	connections atomic.Int64 // for Engine.pick
 	published   published
-	pacer       pacer
 
 	// Owned by the loop.
 	now      time.Time
@@ -111,7 +110,6 @@ func (l *loop) shut() {
 	}
 	l.poll.close()
 	l.batch.ring.close()
-	l.pacer.close()
 }
 
 // push asks the loop to run t. Any goroutine may call it.

@@ -53,25 +53,35 @@ type epoll struct {
 // more to read.
 const epollEdges = unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET
 
-func newEpoll() (*epoll, error) {
-	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+// openEpoll returns an epoll that the runtime's poller watches.
+func openEpoll() (file *os.File, raw syscall.RawConn, fd int, err error) {
+	fd, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
-		return nil, fmt.Errorf("create epoll: %w", err)
+		return nil, nil, 0, fmt.Errorf("create epoll: %w", err)
 	}
 	// The runtime's poller takes only non-blocking descriptors.
 	if err := unix.SetNonblock(fd, true); err != nil {
 		unix.Close(fd)
-		return nil, fmt.Errorf("create epoll: %w", err)
+		return nil, nil, 0, fmt.Errorf("create epoll: %w", err)
 	}
-	p := &epoll{file: os.NewFile(uintptr(fd), "epoll"), fd: fd}
-	if p.raw, err = p.file.SyscallConn(); err != nil {
-		p.file.Close()
-		return nil, fmt.Errorf("create epoll: %w", err)
+	file = os.NewFile(uintptr(fd), "epoll")
+	if raw, err = file.SyscallConn(); err != nil {
+		file.Close()
+		return nil, nil, 0, fmt.Errorf("create epoll: %w", err)
 	}
-	if err := p.file.SetReadDeadline(time.Time{}); err != nil {
-		p.file.Close()
-		return nil, fmt.Errorf("register epoll with the runtime: %w", err)
+	if err := file.SetReadDeadline(time.Time{}); err != nil {
+		file.Close()
+		return nil, nil, 0, fmt.Errorf("register epoll with the runtime: %w", err)
 	}
+	return file, raw, fd, nil
+}
+
+func newEpoll() (*epoll, error) {
+	file, raw, fd, err := openEpoll()
+	if err != nil {
+		return nil, err
+	}
+	p := &epoll{file: file, raw: raw, fd: fd}
 	if err := p.addBell(); err != nil {
 		p.close()
 		return nil, fmt.Errorf("create eventfd: %w", err)

@@ -80,11 +80,11 @@ func TestClientsOfAProxyShare(t *testing.T) {
 		return resp.StatusCode, string(text)
 	}
 	for i := range 4 {
-		want := 200
+		want, text := 200, "203.0.113.9"
 		if i >= 2 {
-			want = 503
+			want, text = 503, "as limits.address_share allows"
 		}
-		if status, body := open("PROXY TCP4 203.0.113.9 192.0.2.1 4711 443\r\n"); status != want {
+		if status, body := open("PROXY TCP4 203.0.113.9 192.0.2.1 4711 443\r\n"); status != want || !strings.Contains(body, text) {
 			t.Errorf("connection %d of a client: %d %s, want %d", i+1, status, body, want)
 		}
 	}
@@ -108,13 +108,9 @@ func TestHandshakesThroughAProxyTakeTurns(t *testing.T) {
 		fmt.Fprint(nc, header)
 		silent = append(silent, nc)
 	}
-	wait(t, "two to be heard and four to be mustWait", func() bool {
-		s.engine.admission.mu.Lock()
-		defer s.engine.admission.mu.Unlock()
-		for _, waiting := range s.engine.admission.waiters {
-			return len(waiting) == 4 && s.engine.admission.pending.Len() == 2
-		}
-		return false
+	wait(t, "two of the six to count as handshakes", func() bool {
+		counts := s.engine.gate.Counts()
+		return counts.Handshakes == 2 && counts.All == 6
 	})
 	if got := ask(s.through("h2", strings.Replace(header, ".9", ".10", 1))); got != "203.0.113.10:4711" {
 		t.Errorf("another client: %q", got)

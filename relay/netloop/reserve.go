@@ -10,19 +10,39 @@ import (
 	"freshet/relay/internal/reserve"
 )
 
-const busyDetail = "the relay has as many connections as limits.connections, limits.address_share or limits.handshakes allow"
+// The details of a refused connection's response.
+const (
+	connectionsDetail = "the relay has as many connections as limits.connections allows"
+	filesDetail       = "the relay has as many connections as its limit of open files allows"
+	addressDetail     = "this address has as many connections as limits.address_share allows"
+)
 
 var errEvicted = errors.New("netloop: the connection has lost its place in the reserve")
 
-// takePlace counts c among Options.Places. Its error is that of clients.Quota.Take. a.mu is held.
-func (a *admission) takePlace(c *conn) error {
-	usesAllFiles := a.reserve != nil && a.open-a.guests >= a.reserve.Descriptors
-	if usesAllFiles || a.lacksDescriptors.Load() {
+// fullDetail names the limit that a full engine has reached.
+func (p *places) fullDetail() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lacksFiles() {
+		return filesDetail
+	}
+	return connectionsDetail
+}
+
+// lacksFiles reports whether another connection would exceed the limit of open files. p.mu is held.
+func (p *places) lacksFiles() bool {
+	usesAllFiles := p.reserve != nil && p.open-p.guests >= p.reserve.Descriptors
+	return usesAllFiles || p.lacksDescriptors.Load()
+}
+
+// takePlace counts c among Options.Places. Its error is that of clients.Quota.Take. p.mu is held.
+func (p *places) takePlace(c *conn) error {
+	if p.lacksFiles() {
 		return clients.ErrFull
 	}
-	place, err := a.places.Take(a.client(c))
+	place, err := p.quota.Take(p.client(c))
 	c.holder = place
-	if err == clients.ErrShare && a.reserve != nil && a.places.Taken() >= a.places.Most() {
+	if err == clients.ErrShare && p.reserve != nil && p.quota.Taken() >= p.quota.Most() {
 		return clients.ErrFull // a publisher may share its address with viewers
 	}
 	return err
@@ -30,28 +50,55 @@ func (a *admission) takePlace(c *conn) error {
 
 // enterReserve admits c although the engine is full, and reports whether it did. The reserve bounds
 // its handshakes by itself.
-func (a *admission) enterReserve(c *conn) bool {
-	if a.reserve == nil {
+func (p *places) enterReserve(c *conn) bool {
+	if p.reserve == nil {
 		return false
 	}
 	socket := c.net
-	c.guest = a.reserve.Enter(clientnet.Of(a.client(c)), func() { _ = socket.Close() })
+	c.guest = p.reserve.Enter(clientnet.Of(p.client(c)), func() { _ = socket.Close() })
 	if c.guest == nil {
 		return false
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.open++
-	a.guests++
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.open++
+	p.guests++
+	return true
+}
+
+// setUpGuest does a guest's handshake, which the reserve limits in time. It blocks.
+func (c *conn) setUpGuest(l *listener) {
+	if c.engine.Proxies.Has(clients.AddrOf(c.remote)) && !c.identifyGuest(l) {
+		return
+	}
+	c.connect(c.negotiate(l.secure))
+}
+
+// identifyGuest reads for which client a proxy has opened the connection, and reports whether it may stay.
+func (c *conn) identifyGuest(l *listener) bool {
+	client, rest, err := clients.ReadHeader(c.net)
+	if err != nil {
+		c.fail(err)
+		return false
+	}
+	c.prefix = rest
+	if client == nil {
+		return true
+	}
+	c.remote = client
+	if !c.guest.Identify(clientnet.Of(c.engine.places.client(c))) {
+		l.refuse(c, c.engine.places.fullDetail()) // it is counted when it is closed
+		return false
+	}
 	return true
 }
 
 // promote moves a guest to an ordinary place if one has become free, and reports whether it has one.
-func (a *admission) promote(c *conn) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if c.holder == nil && !c.left && a.takePlace(c) == nil {
-		a.guests--
+func (p *places) promote(c *conn) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c.holder == nil && !c.left && p.takePlace(c) == nil {
+		p.guests--
 		c.guest.Leave()
 	}
 	return c.holder != nil
@@ -60,7 +107,7 @@ func (a *admission) promote(c *conn) bool {
 // handle answers a request of any protocol.
 func (c *conn) handle(w http.ResponseWriter, r *http.Request) {
 	e := c.engine
-	if c.guest == nil || e.admission.promote(c) {
+	if c.guest == nil || e.places.promote(c) {
 		e.Handler.ServeHTTP(w, r)
 		return
 	}
@@ -70,7 +117,7 @@ func (c *conn) handle(w http.ResponseWriter, r *http.Request) {
 	}
 	if role == reserve.Viewer {
 		e.counters.refused[refusedFull].Add(1)
-		overload.Respond(w, r, e.CORS, busyDetail)
+		overload.Respond(w, r, e.CORS, e.places.fullDetail())
 		return
 	}
 	e.Handler.ServeHTTP(w, r)

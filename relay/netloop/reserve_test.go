@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"testing"
 
+	"freshet/relay/clients"
 	"freshet/relay/internal/reserve"
 	"freshet/relay/push"
 )
@@ -13,11 +14,14 @@ func TestReserveBeginsAtTheLimitOfOpenFiles(t *testing.T) {
 	room := &reserve.Reserve{Descriptors: 1, RoleOf: func(*http.Request) reserve.Role { return reserve.Viewer }}
 	e := &Engine{Options: push.Options{Reserve: room}}
 	e.setup()
-	a := &e.admission
+	a := &e.places
 	first, second := newConn(e, nil, pipeEnd{}), newConn(e, nil, pipeEnd{})
-	a.admit(first, nil, nil)
-	if why := a.admit(second, nil, nil); why != admitted || first.guest != nil || second.guest == nil || a.promote(second) {
-		t.Fatalf("the second connection: refusal %d, in the reserve: %v", why, second.guest != nil)
+	_ = a.add(first)
+	if err := a.add(second); err != clients.ErrFull || !a.enterReserve(second) || first.guest != nil || second.guest == nil || a.promote(second) {
+		t.Fatalf("the second connection: %v, in the reserve: %v", err, second.guest != nil)
+	}
+	if got := a.fullDetail(); got != filesDetail {
+		t.Errorf("a refusal says %q", got)
 	}
 	a.remove(first)
 	if !a.promote(second) {
@@ -33,7 +37,7 @@ func TestSetHandshakes(t *testing.T) {
 	e := &Engine{Options: push.Options{Handshakes: 10}}
 	e.SetHandshakes(1000, 0.1)
 	e.SetAddressShare(0.5)
-	if most, each := e.admission.handshakes.Most(), e.admission.handshakes.Each(); most != 1000 || each != 500 {
-		t.Errorf("%d handshakes, %d for a client", most, each)
+	if got := e.gate.Limits(); got.Handshakes != 1000 || got.AddressShare != 0.5 {
+		t.Errorf("limits %+v", got)
 	}
 }

@@ -101,10 +101,9 @@ func (r *rig) connect(settings ...http2.Setting) *rigConn {
 func (r *rig) bare() *rigConn {
 	c := &rigConn{r: r, socket: &fakeSocket{room: plenty}}
 	c.conn = newConn(r.e, inProcess{}, pipeEnd{})
-	if why := r.e.admission.admit(c.conn, nil, nil); why != admitted {
-		r.t.Fatalf("not admitted: %v", why)
+	if err := r.e.places.add(c.conn); err != nil {
+		r.t.Fatalf("not admitted: %v", err)
 	}
-	r.e.admission.endHandshake(c.conn)
 	c.conn.net, c.conn.loop, c.conn.socket = nil, r.l, c.socket
 	c.Framer = http2.NewFramer(&c.sent, &c.socket.out)
 	r.l.push((*arrived)(c.conn))

@@ -228,7 +228,7 @@ func TestSmallIdleIsClosed(t *testing.T) {
 		c := s.dialHTTP1(t, secure)
 		roundTrip(t, c, smallPost("/a", "", "x"))
 		wantEnd(t, c)
-		wait(t, "its place", func() bool { open, _ := s.engine.admission.counts(); return open == 0 })
+		wait(t, "its place", func() bool { return s.engine.places.count() == 0 })
 	})
 }
 

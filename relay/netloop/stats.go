@@ -58,7 +58,7 @@ func (e *Engine) Stats() Stats {
 			Requests:    e.counters.refusedRequests.Load(),
 		},
 	}
-	s.Connections, s.Handshakes = e.admission.counts()
+	s.Connections, s.Handshakes = e.places.count(), e.gate.Counts().Handshakes
 	for _, l := range e.loops {
 		one := l.published.load()
 		s.Subscribers += one.Subscribers
@@ -73,11 +73,18 @@ func (e *Engine) Stats() Stats {
 	return s
 }
 
+// Arrivals returns how many connections wait for their key exchange, and how many have left or timed out while they did.
+func (e *Engine) Arrivals() (waiting int, abandoned uint64) {
+	e.setup()
+	return e.gate.Counts().Waiting, e.counters.abandoned.Load()
+}
+
 // counters are the counts that belong to no loop.
 type counters struct {
 	accepted         atomic.Uint64
 	failedHandshakes atomic.Uint64
 	refused          [refusals]atomic.Uint64
+	abandoned        atomic.Uint64 // waiters that left, or timed out
 	refusedRequests  atomic.Uint64
 }
 

@@ -28,7 +28,7 @@ type Options struct {
 	Proxies clients.Proxies
 
 	AddressShare float64 // part of Handshakes that one client may have, above 0 and up to 1
-	Handshakes   int     // connections on their way to their first request; then the oldest one gives way once it is a second old
+	Handshakes   int     // connections on their way to their first request; more wait, and silent or overdue ones give way
 	Streams      int     // open at once on one connection
 	Requests     int     // in their handlers at once; more wait, as far as WaitingBytes allows, or are refused
 	WaitingBytes int     // memory of the requests that wait for a handler; one client may have AddressShare of it; 0 = none wait

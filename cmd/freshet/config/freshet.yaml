@@ -22,8 +22,8 @@ listen:
   public: ""                  # HOST:PORT for TLS (HTTP/1.1 and HTTP/2); needs a certificate; "" or off:
                               # none
   http3: auto                 # HTTP/3 on the same port number over UDP. auto: advertised after a
-                              # client's stream broke, if CPU and memory allow; on: advertised to all;
-                              # off: disabled
+                              # client's stream broke, if CPU and memory allow, and capped by memory;
+                              # on: advertised to all, without that cap; off: disabled
   http3_advertise: 0          # UDP port in Alt-Svc, if a load balancer maps it; 0: the TCP port
   http3_secret: ""            # stateless reset key of at least 32 characters, the same across restarts:
                               # a restarted relay then ends its old connections at once; "": derived
@@ -94,9 +94,9 @@ topics:                       # what each topic retains: a log of events for rep
 limits:                       # errors name the exceeded limit
   connections: 0              # TCP and QUIC connections; 0: the open-file limit (ulimit -n), but at
                               # most one per 128KiB of memory
-  handshakes: 0               # connections before their first request; more wait, and displace those
-                              # older than a second. 0: 512 per core beyond the first, at most a quarter
-                              # of connections, and at least 512
+  handshakes: 0               # TLS handshakes in progress; more wait, and displace those older than
+                              # 5s. 0: one per 512KiB of memory, or 512 per core beyond the first if that
+                              # is more; at most a quarter of connections, and at least 512
   streams_per_connection: 1000 # on HTTP/2 and HTTP/3; at most 128 on HTTP/3, except for listen.proxies
   subscribers: 1000000        # open streams, counted once per topic
   topics: 100000              # topics with events. A new topic evicts an ended one, else the least

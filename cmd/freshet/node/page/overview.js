@@ -15,6 +15,7 @@ import { $, duration, number, pill, table, topicLink } from "./view.js";
  * @property {number} [memory_limit]
  * @property {number} [connections]
  * @property {number} [connection_limit]
+ * @property {number} [arrivals_waiting]
  * @property {number} [subscriber_limit]
  * @property {{name: string, region?: string, version?: string, state: string, link?: {quiet_seconds: number}}[]} [missing]
  *   members without a census

@@ -99,7 +99,7 @@ function describeProblems({ name, relay, problems }) {
 function relayRow(member) {
   const { name, region, version = "–", relay } = member;
   const figures = relay
-    ? [number(relay.now.subscribers), fullnessCell([relay]), delayCell([member]),
+    ? [viewersCell([relay]), fullnessCell([relay]), delayCell([member]),
       hasTwoSamples(relay) ? number(deliveryRate(relay)) : "–", number(relay.now.topic_count), memoryCell(relay.now)]
     : Array(6).fill("–");
   return [name, region || "–", version, ...figures, statusCell([member])];
@@ -112,9 +112,16 @@ function regionRow(region, members) {
   const isReachable = hasResponse || members.some(m => m.problems.includes(slowToRespond));
   return [
     region || "–", `${members.filter(isReady).length} of ${members.length}`,
-    hasResponse ? number(sumOf(relays.map(r => r.now.subscribers))) : "–", fullnessCell(relays), delayCell(members),
+    hasResponse ? viewersCell(relays) : "–", fullnessCell(relays), delayCell(members),
     isReachable ? statusCell(members) : pill("unreachable", "bad"),
   ];
+}
+
+/** @param {Relay[]} relays */
+function viewersCell(relays) {
+  const viewers = number(sumOf(relays.map(r => r.now.subscribers)));
+  const waiting = sumOf(relays.map(r => r.now.arrivals_waiting ?? 0));
+  return waiting > 0 ? `${viewers} + ${number(waiting)} waiting` : viewers;
 }
 
 /** @param {Member[]} members */

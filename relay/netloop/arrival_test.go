@@ -1,0 +1,223 @@
+package netloop
+
+import (
+	"bufio"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/http"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"freshet/relay/clients"
+	"freshet/relay/push"
+)
+
+// A certificate lookup may block, and with ACME it even waits for another handshake.
+func TestPacedHandshakesDoNotWaitForEachOther(t *testing.T) {
+	if testing.Short() {
+		t.Skip("depends on real time")
+	}
+	const crowd = 20
+	e := &Engine{Options: push.Options{Loops: 1, Handler: http.NotFoundHandler()}}
+	serve(t, e)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var lookups atomic.Int32
+	release := make(chan struct{})
+	e.Serve(l, &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		lookups.Add(1)
+		<-release
+		return &testTLS().Certificates[0], nil
+	}})
+	var handshakes sync.WaitGroup
+	defer handshakes.Wait()
+	defer close(release)
+	for range crowd {
+		client := tls.Client(dial(t, l.Addr().String()), &tls.Config{InsecureSkipVerify: true})
+		handshakes.Go(func() {
+			if err := client.Handshake(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wait(t, "all handshakes to reach the lookup", func() bool { return lookups.Load() == crowd })
+}
+
+// clientHello returns the first bytes that crypto/tls sends.
+func clientHello(t testing.TB) []byte {
+	client, server := net.Pipe()
+	defer server.Close()
+	go func() { _ = tls.Client(client, &tls.Config{InsecureSkipVerify: true}).Handshake() }()
+	hello := make([]byte, greetingBytes)
+	n, err := server.Read(hello)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return hello[:n]
+}
+
+// A stalledSite accepts and watches connections, but has no CPU for them until resume.
+type stalledSite struct {
+	*Engine
+	t            testing.TB
+	address      string
+	hello        []byte
+	keyExchanges atomic.Int32
+	resume       func()
+}
+
+func serveStalled(t testing.TB, e *Engine) *stalledSite {
+	e.Handshake, e.AddressShare = time.Hour, 1
+	e.setup()
+	if !e.Portable {
+		if err := e.watcher.open(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &stalledSite{Engine: e, t: t, address: socket.Addr().String(), hello: clientHello(t)}
+	l := &listener{engine: e, net: socket, secure: &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		s.keyExchanges.Add(1)
+		return &testTLS().Certificates[0], nil
+	}}}
+	var running sync.WaitGroup
+	running.Go(l.run)
+	running.Go(func() { e.watcher.run(t.Context()) })
+	s.resume = func() { running.Go(func() { e.gate.Run(t.Context()) }) }
+	t.Cleanup(func() {
+		l.close()
+		running.Wait()
+		e.gate.Close()
+		e.arrivals.Wait()
+		e.spares.close()
+	})
+	return s
+}
+
+func (s *stalledSite) connect(sent []byte) net.Conn {
+	nc := dial(s.t, s.address)
+	if _, err := nc.Write(sent); err != nil {
+		s.t.Fatal(err)
+	}
+	return nc
+}
+
+func (s *stalledSite) wantWaiting(n int) {
+	s.t.Helper()
+	wait(s.t, fmt.Sprint(n, " to wait"), func() bool { return s.gate.Counts().Waiting == n })
+}
+
+func withEachWatch(t *testing.T, test func(t *testing.T, e *Engine)) {
+	t.Run("native", func(t *testing.T) { test(t, &Engine{}) })
+	t.Run("portable", func(t *testing.T) { test(t, &Engine{Portable: true}) })
+}
+
+func wantServerHello(t *testing.T, nc net.Conn) {
+	t.Helper()
+	var kind [1]byte
+	if _, err := nc.Read(kind[:]); err != nil || kind[0] != 22 {
+		t.Errorf("got a record of type %d and %v, want a ServerHello", kind[0], err)
+	}
+}
+
+func TestWaiterThatLeavesCostsNoKeyExchange(t *testing.T) {
+	withEachWatch(t, func(t *testing.T, e *Engine) {
+		s := serveStalled(t, e)
+		leaves, stays := s.connect(s.hello), s.connect(s.hello)
+		s.wantWaiting(2)
+		leaves.Close()
+		wait(t, "its place to be free", func() bool { return e.Places.Taken() == 1 })
+		s.resume()
+		wantServerHello(t, stays)
+		if waiting, abandoned := e.Arrivals(); waiting != 0 || abandoned != 1 || s.keyExchanges.Load() != 1 {
+			t.Errorf("%d wait and %d gave up, after %d key exchanges; want 0, 1 and 1", waiting, abandoned, s.keyExchanges.Load())
+		}
+	})
+}
+
+func TestOldestWaiterGivesWayAtTheLimitOfConnections(t *testing.T) {
+	withEachWatch(t, func(t *testing.T, e *Engine) {
+		e.Places = clients.NewQuota(2, 1)
+		s := serveStalled(t, e)
+		oldest := s.connect(s.hello)
+		s.wantWaiting(1)
+		second := s.connect(s.hello)
+		s.wantWaiting(2)
+		newest := s.connect(s.hello)
+		if n, _ := oldest.Read(make([]byte, 1)); n > 0 {
+			t.Error("the oldest got a response")
+		}
+		s.resume()
+		wantServerHello(t, second)
+		wantServerHello(t, newest)
+		if n := e.Stats().Refused.Connections; n != 1 {
+			t.Errorf("%d were refused, want 1", n)
+		}
+	})
+}
+
+func TestPartOfAClientHelloIsSilent(t *testing.T) {
+	withEachWatch(t, func(t *testing.T, e *Engine) {
+		e.Proxies = loopback
+		s := serveStalled(t, e)
+		sent := append([]byte("PROXY TCP4 203.0.113.9 192.0.2.1 4711 443\r\n"), s.hello...)
+		last := len(sent) - 1
+		slow := s.connect(sent[:last])
+		s.resume()
+		wantServerHello(t, s.connect(sent))
+		if n := s.keyExchanges.Load(); n != 1 {
+			t.Errorf("%d key exchanges, want 1", n)
+		}
+		_, _ = slow.Write(sent[last:])
+		wantServerHello(t, slow)
+	})
+}
+
+// As "printf ... | nc -N" does.
+func TestPlainClientMayCloseItsSideAfterTheRequest(t *testing.T) {
+	withEachWatch(t, func(t *testing.T, e *Engine) {
+		e.Handler = empty
+		nc := dial(t, serve(t, e).plain)
+		fmt.Fprint(nc, "GET / HTTP/1.1\r\nHost: a\r\nPadding: ", strings.Repeat("x", 2000), "\r\n\r\n")
+		_ = nc.(*net.TCPConn).CloseWrite()
+		if response, err := http.ReadResponse(bufio.NewReader(nc), nil); err != nil || response.StatusCode != 200 {
+			t.Errorf("response %v, %v", response, err)
+		}
+	})
+}
+
+// BenchmarkWaiter reports the memory of a connection that waits for its key exchange. The goal is 2 KiB.
+// It includes the client's socket.
+func BenchmarkWaiter(b *testing.B) {
+	const waiters = 4000
+	inUse := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc + m.StackInuse + m.OtherSys)
+	}
+	s := serveStalled(b, &Engine{})
+	before := inUse()
+	for range waiters {
+		nc, err := net.Dial("tcp", s.address)
+		if err != nil {
+			b.Fatal(err)
+		}
+		defer nc.Close()
+		_, _ = nc.Write(s.hello)
+	}
+	s.wantWaiting(waiters)
+	for b.Loop() {
+		b.ReportMetric((inUse()-before)/waiters, "B/waiter")
+	}
+}
