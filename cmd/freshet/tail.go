@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"freshet/cmd/freshet/cli"
+	"freshet/cmd/freshet/internal/relayclock"
 	"freshet/origin/delta"
 	"freshet/origin/sse"
 )
@@ -107,7 +108,7 @@ func defineTail(flags *flag.FlagSet) cli.Action {
 			t.Say("%s", text)
 		}
 		query.Set("pulse", "true")
-		follow.pulses = &pulseWatch{clock: relayClock{segment: length}, say: say}
+		follow.pulses = &pulseWatch{clock: relayclock.Clock{Segment: length}, say: say}
 		printer := &eventPrinter{out: bufio.NewWriter(t.Stdout), json: *asJSON, left: *count, topics: topics, terminal: isDevice(t.Stdout)}
 		follow.event = func(e sse.Event) error {
 			if text := printer.notice(e); text != "" {
@@ -319,7 +320,7 @@ func (s *subscription) request(ctx context.Context) *http.Request {
 	if s.pulses.log != "" && !s.atBoundary { // at a boundary, all viewers must have the same URL
 		query.Set("log", s.pulses.log)
 	}
-	if s.segments != nil && s.pulses.clock.needsCheck { // no cache has this URL
+	if s.segments != nil && s.pulses.clock.NeedsCheck() { // no cache has this URL
 		query.Set("fresh", strconv.FormatUint(rand.Uint64(), 36))
 	}
 	if len(query) > 0 {

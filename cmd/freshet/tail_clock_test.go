@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"freshet/cmd/freshet/internal/relayclock"
 )
 
 // An ageVector is a case of the file that the script, the apps' clients and the mirror are held to.
@@ -47,7 +49,7 @@ func (v ageVector) play(t *testing.T) {
 			w.open(data, nil)
 		case "pulse":
 			w.pulse(data)
-			age := (time.Since(time.UnixMilli(step.Time)) - w.clock.offset).Milliseconds()
+			age := (time.Since(time.UnixMilli(step.Time)) - w.clock.Offset()).Milliseconds()
 			if age < step.Age[0] || age > step.Age[1] {
 				t.Errorf("at %d the age is %d, want %v", step.At, age, step.Age)
 			}
@@ -63,7 +65,7 @@ func TestTailChecksASlowLinkEverMoreRarely(t *testing.T) {
 		const delay = 8 * time.Second
 		p := newPulsePuppet(t, 0)
 		p.connect(p.data(0, ""), nil)
-		for _, want := range []time.Duration{latePatience, 2 * latePatience, 4 * latePatience} {
+		for _, want := range []time.Duration{relayclock.LatePatience, 2 * relayclock.LatePatience, 4 * relayclock.LatePatience} {
 			began := time.Now()
 			p.pulse(p.data(delay, ""))
 			for p.checkLate() == nil && time.Since(began) < time.Hour {

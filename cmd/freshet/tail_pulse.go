@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"freshet/cmd/freshet/internal/relayclock"
 )
 
 // pulseComment matches a pulse's Unix time in milliseconds, in base 36, but also a word such as ":continue".
@@ -33,7 +35,7 @@ type pulseWatch struct {
 	// Owned by the subscription.
 	log       string        // identifies the log that a publisher's ids belong to; "" = not known
 	bound     time.Duration // the greatest age of a pulse that counts; 0 = the connection has none
-	clock     relayClock
+	clock     relayclock.Clock
 	pulseTime time.Time // of the last pulse of this response; zero = it has had none
 	strayTime time.Time // the value of the last comment that was too far from pulseTime
 	comment   []byte    // the beginning of the current line
@@ -47,7 +49,7 @@ type pulseWatch struct {
 
 // request notes that a request is about to be sent.
 func (w *pulseWatch) request() {
-	w.clock.requestedAt = time.Now()
+	w.clock.RequestedAt = time.Now()
 	w.pulseTime = time.Time{}
 	w.comment = w.comment[:0]
 }
@@ -58,13 +60,13 @@ func (w *pulseWatch) open(data []byte, header http.Header) {
 	_ = json.Unmarshal(data, &open) // without pulses there is no data
 	if open.Interval <= 0 {
 		w.bound = 0
-		w.clock.forgetDoubts()
+		w.clock.ForgetDoubts()
 		w.stop()
 		w.forgetMarks()
 		return
 	}
 	w.setBound(&open)
-	w.clock.open(time.UnixMilli(open.Time), header)
+	w.clock.Open(time.UnixMilli(open.Time), header)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -74,7 +76,7 @@ func (w *pulseWatch) open(data []byte, header http.Header) {
 }
 
 func (w *pulseWatch) setBound(data *pulseData) {
-	w.bound = time.Duration(data.Interval)*time.Millisecond + w.clock.slack()
+	w.bound = time.Duration(data.Interval)*time.Millisecond + w.clock.Slack()
 	if data.Log != "" {
 		w.log = data.Log
 	}
@@ -131,7 +133,7 @@ func (w *pulseWatch) commentTime(line []byte) (at time.Time, ok bool) {
 // prove notes that the subscription has had all events up to a time of the relay.
 func (w *pulseWatch) prove(at time.Time) {
 	w.pulseTime = at
-	left := w.bound - w.clock.pulse(at, w.bound)
+	left := w.bound - w.clock.Pulse(at, w.bound)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.expiry != nil && left > 0 {
@@ -143,7 +145,7 @@ func (w *pulseWatch) prove(at time.Time) {
 
 // checkLate returns errPulsesAreLate if the stream should be replaced. A segment soon ends by itself.
 func (w *pulseWatch) checkLate() error {
-	if w.clock.needsCheck && w.clock.segment == 0 && !w.pulseTime.IsZero() {
+	if w.clock.NeedsCheck() && w.clock.Segment == 0 && !w.pulseTime.IsZero() {
 		return errPulsesAreLate
 	}
 	return nil

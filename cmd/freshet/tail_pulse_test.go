@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"freshet/cmd/freshet/internal/relayclock"
 	"freshet/origin/sse"
 )
 
@@ -24,7 +25,7 @@ type pulsePuppet struct {
 
 func newPulsePuppet(t *testing.T, segment time.Duration) *pulsePuppet {
 	p := &pulsePuppet{began: time.Now()}
-	p.clock.segment = segment
+	p.clock.Segment = segment
 	p.say = func(text string) { p.heard = append(p.heard, fmt.Sprintf("+%v %.24s", time.Since(p.began), text)) }
 	t.Cleanup(p.stop)
 	return p
@@ -163,7 +164,7 @@ func TestTailReplacesALateConnection(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			p.pulse(p.data(time.Minute, ""))
 		}
-		if waited := time.Since(p.began); waited != latePatience {
+		if waited := time.Since(p.began); waited != relayclock.LatePatience {
 			t.Errorf("it waited for %v", waited)
 		}
 		p.connect(p.data(time.Minute, ""), nil)

@@ -62,6 +62,7 @@ func TestRegionsAndBigEvent(t *testing.T) {
 	}
 	t.Log(s.operator.run("cat report"))
 	follow(event.take("Watch", 1)...)
+	event.take("On one machine", 1) // the test of three-relays.md runs it
 	event.wantAllTaken()
 
 	t.Log("the edges are cut off")

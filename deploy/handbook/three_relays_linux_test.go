@@ -80,6 +80,10 @@ func TestThreeRelays(t *testing.T) {
 
 	follow(take("Rehearsing on one machine", 2)...)
 	s.operator.expect("$ freshet cluster | grep -c ready\n3\n")
+	crowd := readPage(t, "guides/big-event.md").take("On one machine", 1)[0]
+	crowd.Text = strings.NewReplacer("3000", "60", "10s", "1s", "1m", "5s").Replace(crowd.Text)
+	s.keepScoring()
+	follow(crowd)
 	page.wantAllTaken()
 }
 

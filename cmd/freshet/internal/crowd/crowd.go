@@ -31,22 +31,28 @@ type Crowd struct {
 	Topic    string
 	Viewers  int
 	Ramp     time.Duration // over which the viewers arrive; 0 = all at once
-	Duration time.Duration // after the ramp; 0 = until the context ends
+	Duration time.Duration // after the last arrival; 0 = until the context ends
 	Protocol string        // h1, h2, h2c or h3; "" = what a browser negotiates over TCP
 	Insecure bool          // skip certificate verification
 	Token    string        // bearer token for reading; "" = none
 	Progress io.Writer     // gets a line each second; nil = none
+
+	// Delivered is called for each live event at each viewer, on that viewer's goroutine. nil = none.
+	Delivered func(data []byte, isFirstStream bool)
+	// Surveyed is called each second with the part of a report that describes the viewers. nil = none.
+	Surveyed func(*Report)
 }
 
 // A run is a Crowd under way.
 type run struct {
 	// Static after construction.
 	Crowd
-	began   time.Time
-	relays  *relays
-	ledger  *ledger
-	viewers []viewer
-	abort   context.CancelCauseFunc
+	began     time.Time
+	relays    *relays
+	ledger    *ledger
+	viewers   []viewer
+	turnstile *turnstile
+	abort     context.CancelCauseFunc
 
 	counts    counts
 	failures  failures
@@ -82,14 +88,34 @@ func (c Crowd) newRun(ctx context.Context) (*run, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &run{Crowd: c, began: time.Now(), relays: relays, ledger: newLedger(ledgerEvents), viewers: make([]viewer, c.Viewers)}, nil
+	r := &run{Crowd: c, began: time.Now(), relays: relays, ledger: newLedger(ledgerEvents), viewers: make([]viewer, c.Viewers)}
+	for i := range r.viewers {
+		r.viewers[i].awaySince = r.dueAt(i)
+	}
+	return r, nil
+}
+
+// dueAt returns when a viewer is to arrive.
+func (r *run) dueAt(viewer int) time.Time {
+	return r.began.Add(time.Duration(float64(r.Ramp) * float64(viewer) / float64(r.Viewers)))
+}
+
+// awaitTurn waits until due, and then until the generator has CPU for a handshake. It returns false if ctx has ended.
+func (r *run) awaitTurn(ctx context.Context, due time.Time) bool {
+	if !sleep(ctx, time.Until(due)) {
+		return false
+	}
+	r.turnstile.pass()
+	r.generator.noteDelay(time.Since(due))
+	return ctx.Err() == nil
 }
 
 func (r *run) play(ctx context.Context) (*Report, error) {
 	ctx, r.abort = context.WithCancelCause(ctx)
 	defer r.abort(nil)
-	if r.Duration > 0 {
-		defer time.AfterFunc(r.Ramp+r.Duration, func() { r.abort(nil) }).Stop()
+	var err error
+	if r.turnstile, err = newTurnstile(); err != nil {
+		return nil, err
 	}
 
 	// Viewers outlive ctx for a moment, so that the report sees them as they were.
@@ -101,6 +127,10 @@ func (r *run) play(ctx context.Context) (*Report, error) {
 	helpers.Go(func() { r.generator.watch(ctx) })
 	helpers.Go(func() { r.showProgress(ctx) })
 	r.admit(ctx, viewing, &viewers)
+	if r.Duration > 0 {
+		restOfRamp := max(0, r.Ramp-time.Since(r.began))
+		defer time.AfterFunc(restOfRamp+r.Duration, func() { r.abort(nil) }).Stop()
+	}
 	go func() {
 		viewers.Wait()
 		r.abort(nil)
@@ -109,6 +139,7 @@ func (r *run) play(ctx context.Context) (*Report, error) {
 
 	report := r.survey(time.Now())
 	dismiss()
+	r.turnstile.close()
 	viewers.Wait()
 	helpers.Wait()
 	if refusal, ok := errors.AsType[hopeless](context.Cause(ctx)); ok {
@@ -151,8 +182,7 @@ type hopeless struct{ error }
 // admit starts the viewers over the ramp, until ctx ends. They run until viewing ends.
 func (r *run) admit(ctx, viewing context.Context, viewers *sync.WaitGroup) {
 	for i := range r.viewers {
-		due := r.began.Add(time.Duration(float64(r.Ramp) * float64(i) / float64(r.Viewers)))
-		if !sleep(ctx, time.Until(due)) {
+		if !r.awaitTurn(ctx, r.dueAt(i)) {
 			return
 		}
 		v := &r.viewers[i]
@@ -181,6 +211,9 @@ func (r *run) showProgress(ctx context.Context) {
 		case <-ticker.C:
 		}
 		s, f := r.survey(time.Now()), r.ledger.faults()
+		if r.Surveyed != nil {
+			r.Surveyed(s)
+		}
 		fmt.Fprintf(r.Progress, "%4.0fs  %d connected, %d refused, %d stale; %d deliveries, %d missed, %d doubled, %d gaps\n",
 			s.Seconds, s.Connected, s.Refused, s.StaleAtEnd, r.counts.deliveries.Load(), f.missed, f.doubled, r.counts.gaps.Load())
 	}

@@ -93,8 +93,7 @@ func startRelay(t *testing.T, s rig.Settings) *rig.Relay {
 	return relay
 }
 
-// rehearse returns once all viewers have the state, and the witness has its first id.
-func rehearse(t *testing.T, relay *rig.Relay, urls ...string) *rehearsal {
+func beginRehearsal(t *testing.T, relay *rig.Relay, urls ...string) *rehearsal {
 	r := &rehearsal{t: t, relay: relay}
 	r.publish("old", "older", "old again")
 	var err error
@@ -115,6 +114,12 @@ func rehearse(t *testing.T, relay *rig.Relay, urls ...string) *rehearsal {
 		return <-reports
 	})
 	t.Cleanup(func() { r.stop() })
+	return r
+}
+
+// rehearse returns once all viewers have the state, and the witness has its first id.
+func rehearse(t *testing.T, relay *rig.Relay, urls ...string) *rehearsal {
+	r := beginRehearsal(t, relay, urls...)
 	r.await("the witness", r.hasWitness.Load)
 	for i := range r.viewers {
 		r.await("the pulse after the state", func() (isFresh bool) {

@@ -24,13 +24,3 @@ func TestFreshnessKeepsTheLongestStalePeriod(t *testing.T) {
 		t.Errorf("stale for %v, and for %v before; want 0s and 7s", got, f.longest)
 	}
 }
-
-func TestClockSeesThatAPulseHasWaited(t *testing.T) {
-	here := func(second int64) time.Time { return time.Unix(second, 0) }
-	there := func(second int64) time.Time { return here(second - 3600) }
-	var c clock
-	c.open(here(10), there(10), here(10))
-	if got := c.local(there(13), here(20)); !got.Equal(here(13)) {
-		t.Errorf("it was sent at %v, want 13", got.Unix())
-	}
-}

@@ -26,6 +26,7 @@ type generator struct {
 	mu          sync.Mutex // guards what follows
 	busySeconds int
 	stall       time.Duration // the longest delay of a timer
+	delay       time.Duration // the longest by which a viewer has connected late
 	shortages   map[string]int
 }
 
@@ -53,6 +54,12 @@ func (g *generator) countShortage(resource string) {
 		g.shortages = map[string]int{}
 	}
 	g.shortages[resource]++
+}
+
+func (g *generator) noteDelay(d time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.delay = max(g.delay, d)
 }
 
 // watch samples the use of CPU, and how late timers fire, until ctx ends.
@@ -89,6 +96,9 @@ func (g *generator) limits() []string {
 	}
 	if g.stall >= longStall {
 		list = append(list, fmt.Sprintf("it waited for CPU for up to %v", g.stall.Round(10*time.Millisecond)))
+	}
+	if g.delay >= longStall {
+		list = append(list, fmt.Sprintf("it let viewers connect up to %v late", g.delay.Round(10*time.Millisecond)))
 	}
 	return list
 }

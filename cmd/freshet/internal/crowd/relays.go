@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -107,16 +106,10 @@ func (r *run) connect(ctx context.Context, at *relay, number int, sessions tls.C
 	if err != nil {
 		return nil, nil, dialError{err}
 	}
-	var once sync.Once
-	dial := func(context.Context, string, string) (c net.Conn, err error) {
-		err = net.ErrClosed // the transport may not replace the connection
-		once.Do(func() { c, err = conn, nil })
-		return c, err
+	transport := &tcpTransport{conn: conn, protocol: r.Protocol}
+	if at.base.Scheme == "https" {
+		transport.secure = secure
 	}
-	transport := &http.Transport{DialContext: dial, TLSClientConfig: secure, DisableCompression: true, Protocols: new(http.Protocols)}
-	transport.Protocols.SetHTTP1(r.Protocol == "" || r.Protocol == "h1")
-	transport.Protocols.SetHTTP2(r.Protocol == "" || r.Protocol == "h2")
-	transport.Protocols.SetUnencryptedHTTP2(r.Protocol == "h2c")
 	return transport, func() { conn.Close() }, nil
 }
 

@@ -49,8 +49,14 @@ type Report struct {
 
 	LongestStale float64 `json:"longest_stale_seconds"`
 	StaleAtEnd   int     `json:"stale_at_end"`
+	PartialAtEnd int     `json:"partial_at_end"`
+
+	Unserved Unserved `json:"unserved"`
 
 	GeneratorLimits []string `json:"generator_limits"` // empty if the generator has kept up
+
+	Passed bool   `json:"passed"`
+	Result string `json:"result"`
 }
 
 // survey returns the part of a report that comes from the viewers' status.
@@ -75,6 +81,7 @@ func (r *run) survey(now time.Time) *Report {
 }
 
 func (r *Report) add(s *status, now time.Time) {
+	r.Unserved.add(s, now)
 	if s.arrivedAt.IsZero() {
 		return
 	}
@@ -92,6 +99,9 @@ func (r *Report) add(s *status, now time.Time) {
 	if staleFor > 0 {
 		r.StaleAtEnd++
 	}
+	if !s.partialSince.IsZero() {
+		r.PartialAtEnd++
+	}
 	r.LongestStale = max(r.LongestStale, s.longest.Seconds(), staleFor.Seconds())
 }
 
@@ -106,6 +116,7 @@ func (r *run) complete(report *Report) {
 	maps.Copy(report.Failures, r.failures.byReason)
 	report.HasWitness = r.hasWitness.Load()
 	report.GeneratorLimits = r.generator.limits()
+	report.Passed, report.Result = report.Verdict() == nil, report.summary()
 }
 
 // maxReasons bounds the reasons that are told apart, since a relay chooses their text.
@@ -138,17 +149,6 @@ func (r *run) countFailure(err error) {
 	f.byReason[reason]++
 }
 
-// Verdict returns an error if an event was missed without a gap or doubled, or if none came.
-func (r *Report) Verdict() error {
-	switch {
-	case r.Missed+r.Doubled > 0:
-		return fmt.Errorf("not every viewer got every event once: %d missed without a gap, %d doubled", r.Missed, r.Doubled)
-	case r.Delivered == 0:
-		return fmt.Errorf("no event of %s came during the run, so nothing was checked", r.Topic)
-	}
-	return nil
-}
-
 // Print writes the report as a table for people.
 func (r *Report) Print(w io.Writer) {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -173,9 +173,13 @@ func (r *Report) Print(w io.Writer) {
 	}
 	row("resumes", "%d, of which %d got the state in place of a replay", r.Resumes, r.CatchUps)
 	row("longest stale", "%v; %d viewers were stale at the end", rounded(r.LongestStale), r.StaleAtEnd)
+	if r.PartialAtEnd > 0 {
+		row("partial", "%d viewers lacked keys at the end", r.PartialAtEnd)
+	}
 	if len(r.GeneratorLimits) > 0 {
 		row("generator", "this machine was the limit, not the relay: %s", strings.Join(r.GeneratorLimits, "; "))
 	}
+	row("result", "%s", r.summary())
 }
 
 func rounded(seconds float64) time.Duration {

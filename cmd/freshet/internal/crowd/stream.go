@@ -22,7 +22,6 @@ import (
 )
 
 const (
-	pulseSlack   = 2 * time.Second  // how much older than its interval a pulse may be
 	firstSilence = 45 * time.Second // the limit without pulses
 	maxEvent     = 64 << 20
 )
@@ -31,6 +30,7 @@ var (
 	errMoved      = errors.New("the relay told the viewer to move")
 	errTopicEnded = errors.New("the topic has ended")
 	errSilent     = errors.New("the relay was silent")
+	errLate       = errors.New("the pulses were late")
 	errToldToWait = errors.New("the relay told the viewer to retry: it is full, draining or not ready")
 )
 
@@ -47,12 +47,12 @@ type stream struct {
 	wait   time.Duration // before the next attempt, as the relay has named it; 0 = it has not
 	err    error
 
-	requestedAt time.Time
-	decoder     sse.Decoder
-	openRetry   time.Duration // the retry line of the opening block
-	isInState   bool          // the events are those of a state
-	isDoubted   bool          // the last pulse had the topic as behind or down
-	pulseTime   time.Time     // of the last pulse, by the relay's clock
+	isFirst   bool // of the viewer's streams
+	decoder   sse.Decoder
+	openRetry time.Duration // the retry line of the opening block
+	isInState bool          // the events are those of a state
+	isDoubted bool          // the last pulse had the topic as behind or down
+	pulseTime time.Time     // of the last pulse, by the relay's clock
 }
 
 func (s *stream) isFinal() bool {
@@ -91,13 +91,16 @@ func (s *stream) request(ctx context.Context, transport http.RoundTripper) (io.R
 	if s.lastID != "" && s.log != "" {
 		query.Set("log", s.log)
 	}
+	if !s.partialSince.IsZero() { // only this goroutine writes it
+		query.Set("partial", "true")
+	}
 	request, err := s.run.newRequest(ctx, s.relay, query)
 	if err != nil {
 		return nil, err
 	}
 	request.Header.Set("Accept", "text/event-stream")
 	request.Header.Set("Accept-Encoding", "gzip")
-	s.requestedAt = time.Now()
+	s.clock.RequestedAt = time.Now()
 	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return nil, err
@@ -106,7 +109,7 @@ func (s *stream) request(ctx context.Context, transport http.RoundTripper) (io.R
 		return nil, err
 	}
 	if response.Header.Get("Content-Encoding") == "gzip" {
-		return gzip.NewReader(response.Body)
+		return gzip.NewReader(bufio.NewReaderSize(response.Body, 256)) // it would take 4 KiB
 	}
 	return response.Body, nil
 }
@@ -160,6 +163,9 @@ func (s *stream) readLines(text io.Reader, heard func()) error {
 		if err := s.decode(line, isBlockEnd); err != nil {
 			return err
 		}
+		if s.clock.NeedsCheck() && !s.pulseTime.IsZero() {
+			return errLate
+		}
 		heard()
 	}
 }
@@ -196,6 +202,12 @@ type control struct {
 	Behind, Down              []string
 	Log, Status, Reason       string
 	CatchUp                   bool `json:"catch_up"`
+	Partial                   any  // true in freshet.state, and a list of topics in a pulse
+}
+
+func (c *control) isPartial() bool {
+	topics, _ := c.Partial.([]any)
+	return c.Partial == true || len(topics) > 0
 }
 
 func (s *stream) event(e *sse.Event) error {
@@ -212,9 +224,13 @@ func (s *stream) event(e *sse.Event) error {
 		s.open(&data, now)
 	case sse.TypePulse:
 		s.isDoubted = len(data.Behind)+len(data.Down) > 0
-		s.bound = time.Duration(data.Interval)*time.Millisecond + pulseSlack
+		s.bound = time.Duration(data.Interval)*time.Millisecond + s.clock.Slack()
 		s.pulse(time.UnixMilli(data.Time), now)
+		if data.isPartial() || len(data.Behind) == 0 {
+			s.update(func(status *status) { status.setPartial(data.isPartial(), now) })
+		}
 	case sse.TypeState:
+		s.update(func(status *status) { status.setPartial(data.isPartial(), now) })
 		s.last, s.isAfterGap = nil, false
 		if data.CatchUp {
 			s.run.counts.catchUps.Add(1)
@@ -245,9 +261,9 @@ func (s *stream) open(data *control, now time.Time) {
 	s.openRetry, _ = s.decoder.Retry()
 	s.bound, s.turn = 0, 0
 	if data.Interval > 0 {
-		s.bound = time.Duration(data.Interval)*time.Millisecond + pulseSlack
+		s.bound = time.Duration(data.Interval)*time.Millisecond + s.clock.Slack()
 		s.turn = max(0, s.openRetry-time.Duration(data.Retry)*time.Millisecond)
-		s.clock.open(s.requestedAt, time.UnixMilli(data.Time), now)
+		s.clock.Open(time.UnixMilli(data.Time), nil)
 	}
 	s.update(func(status *status) {
 		if status.isAdmitted {
@@ -255,7 +271,9 @@ func (s *stream) open(data *control, now time.Time) {
 		} else {
 			s.run.counts.admitted.Add(1)
 		}
+		s.isFirst = !status.isAdmitted
 		status.isAdmitted, status.relay = true, s.relay.address
+		status.awaySince = time.Time{}
 	})
 	s.source(false, now)
 }
@@ -265,7 +283,7 @@ func (s *stream) source(isDown bool, now time.Time) {
 	switch {
 	case isDown:
 		s.isDoubted = true
-		s.update(func(status *status) { status.doubt(now) })
+		s.update(func(status *status) { status.mark(now) })
 	case s.bound == 0:
 		s.update(func(status *status) { status.prove(now, forever) })
 	}
@@ -283,14 +301,14 @@ func (s *stream) comment(line []byte) {
 
 func (s *stream) pulse(sent, now time.Time) {
 	s.pulseTime = sent
-	sentAt := s.clock.local(sent, now)
+	sentAt := now.Add(-s.clock.Pulse(sent, s.bound))
 	if !s.isDoubted {
 		s.confirmedAt = sentAt
 	}
 	until := sentAt.Add(s.bound)
 	s.update(func(status *status) {
-		if s.isDoubted {
-			status.doubt(now)
+		if s.isDoubted || !until.After(now) {
+			status.mark(now)
 		} else {
 			status.prove(now, until)
 		}
@@ -306,6 +324,9 @@ func (s *stream) value(e *sse.Event) {
 		return
 	}
 	s.run.counts.deliveries.Add(1)
+	if s.run.Delivered != nil {
+		s.run.Delivered(e.Data, s.isFirst)
+	}
 	s.last = s.run.ledger.record(s.place(), keyOf(e.ID, e.Data), 1) // lastID is still that of the previous block
 	s.isAfterGap = false
 }

@@ -10,6 +10,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"freshet/cmd/freshet/internal/relayclock"
 )
 
 // Waits of the client protocol.
@@ -33,7 +35,7 @@ type viewer struct {
 	last     *entry        // its last live event; nil = it has had none since a state or a gap
 	turn     time.Duration // its share of a crowd's spread
 	bound    time.Duration // how long a pulse is proof; 0 = the last stream had none
-	clock    clock
+	clock    relayclock.Clock
 
 	isAfterGap  bool      // its next live event need not follow lastID
 	confirmedAt time.Time // when the last pulse without a mark was sent
@@ -50,6 +52,18 @@ type status struct {
 	isRefused  bool          // an attempt has failed, for a reason outside this process
 	relay      string        // the address of its stream; "" = it has none
 	freshness
+
+	awaySince    time.Time // since when it should have a stream; zero = it has one, or the topic has ended
+	hasGivenUp   bool      // it was refused for good
+	partialSince time.Time // zero = its state is complete
+}
+
+func (s *status) setPartial(isPartial bool, now time.Time) {
+	if !isPartial {
+		s.partialSince = time.Time{}
+	} else if s.partialSince.IsZero() {
+		s.partialSince = now
+	}
 }
 
 func (v *viewer) update(change func(*status)) {
@@ -70,14 +84,21 @@ func (v *viewer) follow(ctx context.Context) {
 		}
 		v.abortIfHopeless(s)
 		if errors.Is(s.err, errTopicEnded) {
-			v.update(func(s *status) { s.prove(time.Now(), forever) })
+			v.update(func(s *status) {
+				s.prove(time.Now(), forever)
+				s.awaySince = time.Time{}
+			})
 			return
 		}
 		wait, isMoving := retries.after(s, v.turn)
 		if !isMoving {
 			v.update(func(s *status) { s.doubt(time.Now()) })
 		}
-		if s.isFinal() || !sleep(ctx, wait) {
+		if s.isFinal() {
+			v.update(func(s *status) { s.hasGivenUp = true })
+			return
+		}
+		if !v.run.awaitTurn(ctx, time.Now().Add(wait)) {
 			return
 		}
 		candidates = v.run.relays.after(s.relay)
@@ -97,7 +118,9 @@ func (v *viewer) tryEach(ctx context.Context, relays []*relay) (s *stream) {
 	for _, at := range relays {
 		s = &stream{viewer: v, relay: at}
 		s.err = s.read(ctx)
-		v.update(func(s *status) { s.relay = "" })
+		if s.isOpen {
+			v.update(func(s *status) { s.relay, s.awaySince = "", time.Now() })
+		}
 		if ctx.Err() != nil || s.isOpen {
 			return s
 		}

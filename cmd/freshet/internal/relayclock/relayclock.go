@@ -1,4 +1,5 @@
-package main
+// Package relayclock tells the age of pulses, for "freshet tail" and "freshet bench -follow".
+package relayclock
 
 import (
 	"net/http"
@@ -9,22 +10,22 @@ import (
 const (
 	// pulseSlack is how much older than its interval a pulse may be.
 	pulseSlack = 2 * time.Second
-	// latePatience is for how long pulses may arrive too old before the offset is checked. It doubles with
+	// LatePatience is for how long pulses may arrive too old before the offset is checked. It doubles with
 	// each check, at most maxDoublings times, until a pulse is in time.
-	latePatience = 30 * time.Second
+	LatePatience = 30 * time.Second
 	maxDoublings = 10
 	// Two clocks can diverge by one part in clockDrift of the elapsed time.
 	clockDrift = 5000
 )
 
-// A relayClock tells the age of a relay's times, by the steps of "The age of a pulse" in the client
+// A Clock tells the age of a relay's times, by the steps of "The age of a pulse" in the client
 // protocol. It reads the wall clock, which goes on while the machine sleeps.
 //
 // Only a direct response, which no cache has stored, tells a slow link from a wrong offset. So late
 // pulses call for a check: a new stream, or a segment with a URL of its own.
-type relayClock struct {
-	segment     time.Duration // 0 = the responses are whole streams
-	requestedAt time.Time
+type Clock struct {
+	Segment     time.Duration // 0 = the responses are whole streams
+	RequestedAt time.Time     // of the latest request; the caller sets it
 
 	offset    time.Duration // this clock minus the relay's
 	offsetAt  time.Time     // zero = there is no offset yet
@@ -33,24 +34,24 @@ type relayClock struct {
 
 	lateSince  time.Time // zero = the last pulse came in time
 	needsCheck bool
-	doublings  int // of latePatience
+	doublings  int // of LatePatience
 }
 
-// slack returns the age above which a pulse is late. A cache may hold a segment until it is complete.
-func (c *relayClock) slack() time.Duration { return pulseSlack + c.segment }
+// Slack returns the age above which a pulse is late. A cache may hold a segment until it is complete.
+func (c *Clock) Slack() time.Duration { return pulseSlack + c.Segment }
 
-// open takes the time at which the relay began its response to the request of requestedAt.
-func (c *relayClock) open(began time.Time, header http.Header) {
-	isDirect := c.segment == 0 || c.needsCheck
+// Open takes the time at which the relay began its response to the request of RequestedAt.
+func (c *Clock) Open(began time.Time, header http.Header) {
+	isDirect := c.Segment == 0 || c.needsCheck
 	if c.needsCheck {
 		c.doublings = min(c.doublings+1, maxDoublings)
 	}
 	if isDirect {
-		c.forgetDoubts()
+		c.ForgetDoubts()
 	}
 
 	isFirst := c.offsetAt.IsZero()
-	isRefuted := isDirect && c.offset < c.requestedAt.Sub(began)
+	isRefuted := isDirect && c.offset < c.RequestedAt.Sub(began)
 	if !isFirst && !isRefuted {
 		c.age(began)
 		return
@@ -77,9 +78,9 @@ func cacheAge(header http.Header, made time.Time) (age time.Duration, isGuess bo
 
 // estimate chooses a new offset, from the time at which a response left the relay or the cache. Only
 // this clock can tell which way a slow round trip was slow. If it is wrong, the way back counts as slow.
-func (c *relayClock) estimate(sent time.Time) {
+func (c *Clock) estimate(sent time.Time) {
 	c.offsetAt = time.Now()
-	least, most := c.requestedAt.Sub(sent), c.offsetAt.Sub(sent)
+	least, most := c.RequestedAt.Sub(sent), c.offsetAt.Sub(sent)
 	isAhead := least > 0 && !c.isGuessed
 	isBehind := most < -pulseSlack
 	if isAhead || isBehind {
@@ -91,7 +92,7 @@ func (c *relayClock) estimate(sent time.Time) {
 
 // age returns the age of a time that has just arrived. No message arrives before it is sent, so that
 // may lower the offset.
-func (c *relayClock) age(sent time.Time) time.Duration {
+func (c *Clock) age(sent time.Time) time.Duration {
 	now := time.Now()
 	drift := now.Sub(c.offsetAt) / clockDrift
 	c.offset = min(c.offset+drift, now.Sub(sent))
@@ -99,22 +100,22 @@ func (c *relayClock) age(sent time.Time) time.Duration {
 	return now.Sub(sent) - c.offset
 }
 
-// pulse returns the age of a pulse that is proof up to the age bound, and decides on a check.
-func (c *relayClock) pulse(sent time.Time, bound time.Duration) time.Duration {
+// Pulse returns the age of a pulse that is proof up to the age bound, and decides on a check.
+func (c *Clock) Pulse(sent time.Time, bound time.Duration) time.Duration {
 	age := c.age(sent)
-	if age <= c.slack() {
+	if age <= c.Slack() {
 		c.doublings = 0
-		c.forgetDoubts()
+		c.ForgetDoubts()
 		return age
 	}
 	if c.lateSince.IsZero() {
 		c.lateSince = time.Now()
 	}
-	patience := latePatience << c.doublings
+	patience := LatePatience << c.doublings
 	switch {
 	case c.isGuessed && age > bound: // a segment's first pulse can be an interval old
 		patience = 0
-	case c.isRough && c.segment == 0:
+	case c.isRough && c.Segment == 0:
 		patience = 0
 	case c.isRough:
 		patience = bound // there may be stored segments to catch up on
@@ -123,7 +124,14 @@ func (c *relayClock) pulse(sent time.Time, bound time.Duration) time.Duration {
 	return age
 }
 
-func (c *relayClock) forgetDoubts() {
+// NeedsCheck reports whether the next response must be a direct one.
+func (c *Clock) NeedsCheck() bool { return c.needsCheck }
+
+// Offset returns this clock minus the relay's.
+func (c *Clock) Offset() time.Duration { return c.offset }
+
+// ForgetDoubts takes the offset for right, until pulses are late again.
+func (c *Clock) ForgetDoubts() {
 	c.isGuessed, c.isRough, c.needsCheck = false, false, false
 	c.lateSince = time.Time{}
 }

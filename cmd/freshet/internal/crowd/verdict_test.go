@@ -1,0 +1,101 @@
+//go:build linux
+
+package crowd
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"freshet/cmd/freshet/internal/rig"
+)
+
+// Without pulses no proof expires, so a survey of a later time sees healthy viewers as they are now.
+var withoutPulses = rig.Settings{Pulse: -1}
+
+// wantFailure waits until the rehearsal would fail if nothing changed for ten seconds.
+func (r *rehearsal) wantFailure(want Unserved, reason string) {
+	r.t.Helper()
+	var report *Report
+	r.await(reason, func() bool {
+		report = r.survey(time.Now().Add(tolerated))
+		return report.Unserved == want
+	})
+	report.Delivered = 1
+	var text strings.Builder
+	report.Print(&text)
+	if report.Verdict() == nil || !strings.HasSuffix(text.String(), "the rehearsal failed: "+reason+" at the end\n") {
+		r.t.Errorf("the verdict is %v, and the report\n%s", report.Verdict(), &text)
+	}
+}
+
+func TestFailsIfViewersNeverGetIn(t *testing.T) {
+	full := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "3600")
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	defer full.Close()
+	relay := startRelay(t, withoutPulses)
+	beginRehearsal(t, relay, "http://"+relay.Address, full.URL).wantFailure(Unserved{WithoutStream: 2}, "2 viewers had no stream")
+}
+
+func TestFailsIfARelayHasNotJoined(t *testing.T) {
+	relay, alone := startRelay(t, withoutPulses), startRelay(t, withoutPulses)
+	rehearse(t, relay, "http://"+relay.Address, "http://"+alone.Address).wantFailure(Unserved{WithoutValue: 2}, "2 viewers had no value")
+}
+
+func TestFailsIfPagesArePartial(t *testing.T) {
+	relay := startRelay(t, rig.Settings{Keys: 1, Pulse: -1})
+	if err := relay.Publish(rig.Item{Topic: "scores", Key: "evicted", Data: "0:0"}); err != nil {
+		t.Fatal(err)
+	}
+	r := rehearse(t, relay, "http://"+relay.Address)
+	r.wantFailure(Unserved{Partial: 4}, "4 viewers were partial")
+}
+
+func TestFailsIfAllRelaysDie(t *testing.T) {
+	relay := startRelay(t, withoutPulses)
+	doomed := startFront(t, relay)
+	r := rehearse(t, relay, doomed.URL)
+	r.await("the values", func() bool { return r.survey(time.Now().Add(tolerated)).Unserved == Unserved{} })
+	diedAt := time.Now()
+	doomed.Listener.Close()
+	doomed.CloseClientConnections()
+	r.wantFailure(Unserved{WithoutStream: 4}, "4 viewers had no stream")
+	if got := r.survey(diedAt.Add(tolerated - time.Second)).Unserved; got != (Unserved{}) {
+		t.Errorf("after nine seconds, as after a restart: %+v", got)
+	}
+}
+
+func TestMarksOfPulses(t *testing.T) {
+	const opening = "event: freshet.open\ndata: {\"time\":1,\"interval\":3600000}\n\ndata: 1:0\n\n"
+	pulse := func(marks string) string {
+		return "event: freshet.pulse\ndata: {\"time\":1,\"interval\":3600000" + marks + "}\n\n"
+	}
+	for text, want := range map[string]Unserved{
+		pulse(""):                                  {},
+		pulse(`,"down":["scores"]`):                {Stale: 1},
+		pulse(`,"partial":["scores"]`):             {Partial: 1},
+		pulse(`,"partial":["scores"]`) + pulse(""): {},
+	} {
+		s := &stream{viewer: &viewer{run: &run{ledger: newLedger(4)}}, relay: &relay{}}
+		s.clock.RequestedAt = time.Now()
+		_ = s.readLines(strings.NewReader(opening+text), func() {})
+		var got Unserved
+		got.add(&s.status, time.Now().Add(tolerated))
+		if got != want {
+			t.Errorf("%q: %+v, want %+v", text, got, want)
+		}
+	}
+}
+
+func TestSlowGeneratorIsNamedAndFailsNothing(t *testing.T) {
+	var g generator
+	g.noteDelay(3 * time.Second)
+	report := Report{Delivered: 1, GeneratorLimits: g.limits()}
+	if got := report.summary(); report.Verdict() != nil || got != "the rehearsal passed (the generator was the limit)" {
+		t.Errorf("%q, %v", got, report.Verdict())
+	}
+}
