@@ -158,6 +158,10 @@ bench: build ## run the comparison with nchan, the load suites and the microbenc
 compare: build $(BIN)/servers/.unpacked $(BIN)/bun $(BIN)/freshet-release ## benchmark freshet beside nginx with nchan, Bun and its last release (ARGS="-h" lists the flags)
 	go run ./cmd/freshet/internal/compare $(ARGS)
 
+.PHONY: kickoff
+kickoff: build ## benchmark 100,000 viewers at seven relays through a kill, in about five minutes (ARGS="-h" lists the flags)
+	go run ./cmd/freshet/internal/kickoff $(ARGS)
+
 .PHONY: chaos
 chaos: ## kill, stop and part real relays for two minutes (ARGS="-seed 7" repeats a schedule, "-chaos 10m" goes on)
 	go test -run '^TestChaos' -v -timeout $(TIMEOUT) ./cmd/freshet/story -chaos 2m -soon 2s $(ARGS)
