@@ -162,7 +162,7 @@ func (n *Node) unlock() {
 
 // step calls the protocol and does what it decides. relayMu is held.
 func (n *Node) step(call func()) {
-	n.watchdog.work.beat()
+	n.watchdog.beginStep()
 	n.now = n.clock()
 	call()
 	n.updateOlder()

@@ -30,6 +30,17 @@ type watchdog struct {
 	work   heartbeat // for each input, topic, decision and message
 	steps  heartbeat
 	isDead atomic.Bool
+
+	resume chan struct{} // closed by the next step; nil: the checks are running. Guarded by Node.relayMu
+}
+
+// beginStep is called with Node.relayMu held.
+func (w *watchdog) beginStep() {
+	w.work.beat()
+	if w.resume != nil {
+		close(w.resume)
+		w.resume = nil
+	}
 }
 
 // A heartbeat counts the checks since something last happened.
@@ -54,17 +65,28 @@ func (n *Node) CheckAlive() error {
 
 // watchStalls checks the protocol and the disk until ctx ends.
 func (n *Node) watchStalls(ctx context.Context) error {
-	ticker := time.NewTicker(watchEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	for pause(ctx, watchEvery) {
 		runtime.Gosched() // a timer overtakes the goroutines that wait for a processor, and the protocol may be one
 		n.checkProtocol()
 		n.historyWriter.checkDisk()
+		n.restUntilStep(ctx)
+	}
+	return nil
+}
+
+// restUntilStep spares an idle relay the checks if it has neither links nor a disk. It can then get
+// stuck only in a step.
+func (n *Node) restUntilStep(ctx context.Context) {
+	mayRest := n.Alone && n.History.Folder == "" && !n.links.isSuspended.Load()
+	if !mayRest || !n.relayMu.TryLock() {
+		return
+	}
+	resume := make(chan struct{})
+	n.watchdog.resume = resume
+	n.relayMu.Unlock()
+	select {
+	case <-ctx.Done():
+	case <-resume:
 	}
 }
 
