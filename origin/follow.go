@@ -61,9 +61,9 @@ func (s *Source) follow(ctx context.Context, topic string, at Bookmark, open boo
 	if !strings.HasPrefix(topic, s.Prefix) {
 		return nil
 	}
-	status, refused := s.demand.admit(topic, time.Now())
+	status, refused := s.template.admit(topic, time.Now())
 	for refused == unaskedBusy && s.MakeRoom != nil && s.MakeRoom(ctx) {
-		status, refused = s.demand.admit(topic, time.Now())
+		status, refused = s.template.admit(topic, time.Now())
 	}
 	switch refused {
 	case "":
@@ -79,7 +79,7 @@ func (s *Source) follow(ctx context.Context, topic string, at Bookmark, open boo
 	}
 	p := s.newTopicPull(ctx, topic, at, open)
 	s.following.Store(topic, p)
-	if s.demand.count() == 1 { // nobody has waited for an event so far
+	if s.template.count() == 1 { // nobody has waited for an event so far
 		s.lastEvent.Store(steady.Now())
 	}
 	p.opener = o
@@ -89,19 +89,19 @@ func (s *Source) follow(ctx context.Context, topic string, at Bookmark, open boo
 	s.following.Delete(topic)
 	var answer *StatusError
 	if errors.As(err, &answer) && !p.everOpen {
-		s.demand.miss(topic, answer.Status, time.Now())
-		s.demand.release(topic, place{})
+		s.template.miss(topic, answer.Status, time.Now())
+		s.template.release(topic, place{})
 		return answer
 	}
-	s.demand.keepPause(topic, pause{later(p.pause.until, p.caller.advised), p.pause.failures})
-	s.demand.release(topic, place{bookmark: p.continuity.Bookmark(), newest: p.newest, silence: p.health.Silence()})
+	s.template.keepPause(topic, pause{later(p.pause.until, p.caller.advised), p.pause.failures})
+	s.template.release(topic, place{bookmark: p.continuity.Bookmark(), newest: p.newest, silence: p.health.Silence()})
 	return nil
 }
 
 // newTopicPull returns the pull for a Follow.
 func (s *Source) newTopicPull(ctx context.Context, topic string, at Bookmark, open bool) *pull {
 	newest, _ := s.newest(topic)
-	last := s.demand.lastPlace(topic)
+	last := s.template.lastPlace(topic)
 	stored := continuity.Stored{IsTemplate: true, IsRecorded: at.Connected, Left: last.bookmark, LeftAt: last.newest, Newest: newest}
 	at.Connected = at.Connected || open
 	silence := silenceSince(at.LastEvent)
@@ -109,7 +109,7 @@ func (s *Source) newTopicPull(ctx context.Context, topic string, at Bookmark, op
 		silence = max(silence, last.silence)
 	}
 	url := expandURL(s.Template, s.Prefix, topic)
-	p := s.newPull(topic, []string{url}, s.start(ctx, topic, at, stored), s.demand.lastPause(topic), silence)
+	p := s.newPull(topic, []string{url}, s.start(ctx, topic, at, stored), s.template.lastPause(topic), silence)
 	p.everOpen, p.newest = open, newest
 	p.losses.begun = at.Begun || newest != "" || last.newest != ""
 	if !p.losses.begun {

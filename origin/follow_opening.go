@@ -68,7 +68,7 @@ func (p *pull) newOpening(resumed bool) (o *opening, whenUp func()) {
 		})
 	}
 	begin := func() {
-		p.source.demand.hit(p.topic, time.Now())
+		p.source.template.hit(p.topic, time.Now())
 		if p.awaitsReplay {
 			o.begin()
 		} else {

@@ -220,7 +220,7 @@ func TestFollowManyMisses(t *testing.T) {
 		if asked < 1000 || asked > 1200 { // ten a second, and the burst
 			t.Errorf("the origin was asked for %d of %d names", asked, names)
 		}
-		if n := len(s.demand.misses.items) + len(s.demand.had.items); n > 2*s.MaxPulls*rememberPerPull {
+		if n := len(s.template.misses.items) + len(s.template.had.items); n > 2*s.MaxPulls*rememberPerPull {
 			t.Errorf("%d names remembered", n)
 		}
 		if err := follow(t, s, "unknown", "").WantReturned(); !errors.Is(err, ErrMissRate) {

@@ -33,7 +33,7 @@ func TestFollowAgainWithoutIDs(t *testing.T) {
 		synctest.Wait()
 		f.Leave()
 		l.newest["a"] = "at-1" // the log gave it a position
-		s.demand.release("a", place{newest: "at-1"})
+		s.template.release("a", place{newest: "at-1"})
 
 		f = follow(t, s, "a", "")
 		o.WantRequest("").Open().Send("data: y\n\n")

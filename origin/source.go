@@ -207,9 +207,9 @@ type Source struct {
 	once     sync.Once
 	err      error // set if a field above is invalid
 	clients  clientPool
-	isPrompt bool    // Retry was not set
-	demand   *demand // for the topics of Template
-	lag      lag     // for Run
+	isPrompt bool            // Retry was not set
+	template *templateTopics // the topics of Template
+	lag      lag             // for Run
 	budget   queue.Budget
 	delays   eventDelays
 
@@ -318,7 +318,7 @@ func (s *Source) setUp() error {
 		s.setUpOptionals()
 		s.clients.current = &pooledClient{Client: s.newClient(), isOwn: s.Client == nil}
 		s.fetchLimiter = rate.NewLimiter(fetchRate, fetchBurst)
-		s.demand = newDemand(s.MaxPulls, s.MissRate, s.MissFor)
+		s.template = newTemplateTopics(s.MaxPulls, s.MissRate, s.MissFor)
 	})
 	return s.err
 }

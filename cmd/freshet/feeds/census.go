@@ -30,7 +30,7 @@ func (f *Feeds) Census() []Census {
 		}
 		list = append(list, feed)
 	}
-	for source, topics := range f.demand.pulled() {
+	for source, topics := range f.templates.pulled() {
 		feed := censusOf(source)
 		feed.Topics = topics
 		list = append(list, feed)
@@ -81,11 +81,11 @@ func (o *outages) statuses() map[string]string {
 }
 
 // pulled returns how many topics are pulled from each source.
-func (d *demand) pulled() map[*origin.Source]int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (ts *templates) pulled() map[*origin.Source]int {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
 	count := map[*origin.Source]int{}
-	for _, t := range d.topics {
+	for _, t := range ts.topics {
 		if t.pulled() {
 			count[t.newest.source]++
 		}

@@ -172,7 +172,7 @@ func TestRefusedEventIsCommittedUnderTheRenewedEpoch(t *testing.T) {
 		}
 		p.WantClosed(false)
 	})
-	playTemplate(t, func(t *testing.T, c *demand, n *puppetOwner, o *puppetOrigin) {
+	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin) {
 		c.charge("live/a", 5)
 		c.Wanted("live/a", "r2", "", false)
 		p := o.WantRequest("").Open()

@@ -26,17 +26,17 @@ import (
 // Feeds are all feeds of one relay.
 type Feeds struct {
 	// Static after Join.
-	node    feedsNode
-	relay   *relay.Relay
-	idle    bool    // this relay never owns a log
-	demand  *demand // for topics of the templates
-	archive *archive
-	states  *states
-	age     time.Duration // how long a log keeps an entry
-	linger  time.Duration // how long a template's topic is still pulled after the last subscriber has left
-	log     *slog.Logger
-	metrics *metrics
-	origins *origin.Metrics
+	node      feedsNode
+	relay     *relay.Relay
+	idle      bool // this relay never owns a log
+	templates *templates
+	archive   *archive
+	states    *states
+	age       time.Duration // how long a log keeps an entry
+	linger    time.Duration // how long a template's topic is still pulled after the last subscriber has left
+	log       *slog.Logger
+	metrics   *metrics
+	origins   *origin.Metrics
 
 	configured atomic.Pointer[configured]    // replaced by a reload
 	views      atomic.Pointer[[]config.View] // likewise
@@ -54,7 +54,7 @@ type Feeds struct {
 // A feedsNode is the part of the cluster that the feeds need; *cluster.Node implements it.
 type feedsNode interface {
 	steadyNode
-	demandNode
+	templateNode
 	RepeatOwnership()
 }
 
@@ -78,8 +78,8 @@ func Open(c *config.Config, log *slog.Logger, registry prometheus.Registerer) (*
 	}
 	f.configured.Store(new(configured))
 	f.views.Store(&c.Views)
-	f.demand, f.archive = newDemand(f), newArchive(f, c)
-	f.demand.setShare(c.Limits.AddressShare)
+	f.templates, f.archive = newTemplates(f), newArchive(f, c)
+	f.templates.setShare(c.Limits.AddressShare)
 	feeds, err := f.configure(c.Feeds)
 	f.configured.Store(feeds)
 	f.warn(c)
@@ -94,7 +94,7 @@ func (f *Feeds) warn(c *config.Config) {
 }
 
 // Upstream returns the relay's Upstream, for topics that are pulled while somebody subscribes.
-func (f *Feeds) Upstream() topic.Upstream { return f.demand }
+func (f *Feeds) Upstream() topic.Upstream { return f.templates }
 
 // Archive returns the relay's Archive, for events from before the logs of topics.
 func (f *Feeds) Archive() topic.Archive { return f.archive }
@@ -104,7 +104,7 @@ func (f *Feeds) Archive() topic.Archive { return f.archive }
 func (f *Feeds) Join(n *cluster.Node, r *relay.Relay) error {
 	f.node, f.relay, f.idle = n, r, n.Role == agree.Edge
 	n.LogHandlers[feedLogs] = func(name string, entries []agree.Entry) { f.steadyFeed(feedLog + name).show(entries) }
-	n.OwnershipChanged, n.Sources = f.ownershipChanged, logSources{f.demand}
+	n.OwnershipChanged, n.Sources = f.ownershipChanged, logSources{f.templates}
 	n.IsPolled = func(log string) bool { return f.configured.Load().polls(sse.TopicOfLog(log)) }
 	f.states = &states{node: n, relay: r, describe: n.TopicAnywhere}
 	f.states.index().Serve()
@@ -113,13 +113,13 @@ func (f *Feeds) Join(n *cluster.Node, r *relay.Relay) error {
 	knownOutagesQuestion.Handle(n, f.answerKnownOutages)
 	configuredQuestion.Handle(n, f.answerConfigured)
 	throttlesQuestion.Handle(n, func(_ context.Context, theirs waits) (waits, error) { return f.mergeWaits(theirs), nil })
-	f.demand.learnWaits = sync.OnceFunc(func() { f.exchangeWaits(context.Background()) })
-	watchedQuestion.Handle(n, f.demand.watchedFor)
-	f.demand.viewing.askOthers = func(ctx context.Context, topic string) map[string]time.Duration {
+	f.templates.learnWaits = sync.OnceFunc(func() { f.exchangeWaits(context.Background()) })
+	watchedQuestion.Handle(n, f.templates.watchedFor)
+	f.templates.viewing.askOthers = func(ctx context.Context, topic string) map[string]time.Duration {
 		return watchedQuestion.AskAll(ctx, n, topic)
 	}
-	f.demand.cursors = n
-	f.demand.join(topicNode{n}, r)
+	f.templates.cursors = n
+	f.templates.join(topicNode{n}, r)
 	feeds := f.configured.Load()
 	if host, ok := n.Network.(virtualHost); ok {
 		for source := range feeds.settings {
@@ -153,7 +153,7 @@ func (f *Feeds) Run(ctx context.Context) {
 		f.pulls.Go(func() { f.watchUnconfigured(ctx, node) })
 		f.pulls.Go(func() { f.spreadWaits(ctx) })
 	}
-	f.demand.run(ctx)
+	f.templates.run(ctx)
 	f.mu.Lock()
 	f.ctx = nil // nothing starts any more
 	f.mu.Unlock()
@@ -172,7 +172,7 @@ func (f *Feeds) Reload(c *config.Config) (use func(), err error) {
 		return nil, err
 	}
 	return func() {
-		f.demand.setShare(c.Limits.AddressShare)
+		f.templates.setShare(c.Limits.AddressShare)
 		f.warn(c)
 		f.views.Store(&c.Views)
 		f.use(feeds)
@@ -196,7 +196,7 @@ func (f *Feeds) connect(feeds, before *configured) error {
 		if before.has(source) {
 			continue
 		}
-		if err := f.demand.connect(source); err != nil {
+		if err := f.templates.connect(source); err != nil {
 			return err
 		}
 	}
@@ -212,7 +212,7 @@ func (f *Feeds) use(feeds *configured) {
 	for name, feed := range all {
 		feed.use(feeds.steady[name])
 	}
-	f.demand.reconsider()
+	f.templates.reconsider()
 }
 
 // steadyFeed finds or creates the feed with this log. Other relays can have a feed that is not in this relay's
@@ -241,8 +241,8 @@ func (f *Feeds) ownershipChanged(topic string, owner bool, epoch uint64) {
 	case isFeed:
 		f.steadyFeed(topic).charge(epoch)
 	case cluster.IsTopic(topic) && isRenewal:
-		f.demand.renew(sse.TopicOfLog(topic), epoch)
+		f.templates.renew(sse.TopicOfLog(topic), epoch)
 	case cluster.IsTopic(topic):
-		f.demand.charge(sse.TopicOfLog(topic), epoch)
+		f.templates.charge(sse.TopicOfLog(topic), epoch)
 	}
 }

@@ -322,7 +322,7 @@ func TestBusyLongPollRefusesID(t *testing.T) {
 
 // replacePull lets another pull continue the feed f, or a topic of its template, as after a failover.
 func (s *stage) replacePull(topic string) {
-	d := s.feeds.demand
+	d := s.feeds.templates
 	d.mu.Lock()
 	epoch := d.charged[topic]
 	d.mu.Unlock()

@@ -8,24 +8,24 @@ import (
 )
 
 // The cluster knows a topic by the name of its log, see sse.LogName. The types here translate for
-// demand, which knows topics only.
+// templates, which knows topics only.
 
-// topicNode is a demandNode that takes the names of topics. Feed is the exception: committer
+// topicNode is a templateNode that takes the names of topics. Feed is the exception: committer
 // translates for it.
-type topicNode struct{ demandNode }
+type topicNode struct{ templateNode }
 
 func (n topicNode) End(ctx context.Context, topic string) error {
-	return n.demandNode.End(ctx, sse.LogName(topic))
+	return n.templateNode.End(ctx, sse.LogName(topic))
 }
 
-func (n topicNode) Want(topic, id string) { n.demandNode.Want(sse.LogName(topic), id) }
+func (n topicNode) Want(topic, id string) { n.templateNode.Want(sse.LogName(topic), id) }
 
-func (n topicNode) Unwant(topic string) { n.demandNode.Unwant(sse.LogName(topic)) }
+func (n topicNode) Unwant(topic string) { n.templateNode.Unwant(sse.LogName(topic)) }
 
-func (n topicNode) SetOriginID(topic, id string) { n.demandNode.SetOriginID(sse.LogName(topic), id) }
+func (n topicNode) SetOriginID(topic, id string) { n.templateNode.SetOriginID(sse.LogName(topic), id) }
 
 func (n topicNode) Sourced(topic, to string, status int) {
-	n.demandNode.Sourced(sse.LogName(topic), to, status)
+	n.templateNode.Sourced(sse.LogName(topic), to, status)
 }
 
 // checkUpgraded refuses to pull a topic whose name an older owner would put into the template's URL

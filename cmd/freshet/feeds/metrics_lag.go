@@ -44,7 +44,7 @@ func (l lags) Collect(to chan<- prometheus.Metric) {
 	gauge(silentOutagesDesc, l.feeds.outages.count(causeSilence))
 	gauge(lateOutagesDesc, l.feeds.outages.count(causeLag))
 	sources := map[string]*origin.Source{} // by name, which a feed shares with its replacement during a reload
-	for _, source := range slices.AppendSeq(l.feeds.steadySources(), maps.Keys(l.feeds.demand.pulled())) {
+	for _, source := range slices.AppendSeq(l.feeds.steadySources(), maps.Keys(l.feeds.templates.pulled())) {
 		sources[source.Name] = source
 	}
 	for name, source := range sources {

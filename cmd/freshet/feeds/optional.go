@@ -40,12 +40,12 @@ var (
 	_ interface {
 		LoadSilence(ctx context.Context, topic string, inherit func(silence time.Duration) bool)
 		SaveSilence(ctx context.Context, topic string, silence func() time.Duration)
-	} = (*demand)(nil)
+	} = (*templates)(nil)
 
 	_ = []interface {
 		origin.Log
 		Tail(ctx context.Context, topic string) []string
-	}{(*steadyFeed)(nil), (*demand)(nil)}
+	}{(*steadyFeed)(nil), (*templates)(nil)}
 
 	_ interface {
 		origin.KeyPlan

@@ -18,12 +18,12 @@ const (
 )
 
 // Tail is an optional method of origin.Log.
-func (d *demand) Tail(_ context.Context, topic string) []string {
-	newest, given := d.logs.Newest(topic)
+func (ts *templates) Tail(_ context.Context, topic string) []string {
+	newest, given := ts.logs.Newest(topic)
 	if !given {
 		return nil
 	}
-	if ring := d.logs.CompleteLog(topic); ring != nil {
+	if ring := ts.logs.CompleteLog(topic); ring != nil {
 		return tailOf(ring, ring.Head())
 	}
 	return []string{newest}

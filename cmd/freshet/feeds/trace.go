@@ -11,7 +11,7 @@ import (
 	"freshet/origin"
 )
 
-// A sink is what steadyFeed and demand are to a source.
+// A sink is what steadyFeed and templates are to a source.
 type sink interface {
 	origin.Sink
 	ExpectRepeats(topic string)
@@ -60,7 +60,7 @@ func (f *Feeds) Trace(q trace.Query, relay string) (feeds []trace.Feed) {
 	}
 	if source := all.template(q.Topic); source != nil {
 		feed := trace.Feed{Name: source.Name, IsTemplate: true, IsShared: true}
-		if f.demand.isPulled(q.Topic) {
+		if f.templates.isPulled(q.Topic) {
 			feed.Relay = relay
 			feed.Lag = trace.SecondsOf(source.TopicLag(q.Topic))
 			f.outages.describe(&feed, scope{source.Name, q.Topic})
@@ -120,9 +120,9 @@ func (o *outages) describe(feed *trace.Feed, s scope) {
 }
 
 // isPulled reports whether this relay pulls a template's topic.
-func (d *demand) isPulled(topic string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	t := d.topics[topic]
+func (ts *templates) isPulled(topic string) bool {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	t := ts.topics[topic]
 	return t != nil && t.pulled()
 }

@@ -31,7 +31,7 @@ func TestTraceRedactsTheLoginInAnOldError(t *testing.T) {
 		Prefix:   "quotes/",
 		Login:    &origin.Login{URL: provider.URL + "/login"},
 		MissRate: 1000,
-		Sink:     new(demand),
+		Sink:     new(templates),
 		Health:   func(string, error) {},
 	}
 	recordMessages(source)

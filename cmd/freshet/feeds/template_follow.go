@@ -16,20 +16,20 @@ import (
 )
 
 // Pulls implements topic.Upstream.
-func (d *demand) Pulls(topic string) bool { return d.template(topic) != nil }
+func (ts *templates) Pulls(topic string) bool { return ts.template(topic) != nil }
 
 // Follow implements topic.Upstream. It asks the topic's owner to pull the topic, and waits for the answer. The pull
 // counts for the client whose subscription caused it. If the origin refuses the topic, the pull counts for another
 // MissFor, so that one client cannot use up MissRate. The same is true if the client does not wait for the answer.
-func (d *demand) Follow(ctx context.Context, topic string, client netip.Addr, lastEventID string, opened func()) error {
-	source := d.template(topic)
+func (ts *templates) Follow(ctx context.Context, topic string, client netip.Addr, lastEventID string, opened func()) error {
+	source := ts.template(topic)
 	if source == nil {
 		return nil
 	}
-	if err := checkUpgraded(d.feeds.node, topic); err != nil {
+	if err := checkUpgraded(ts.feeds.node, topic); err != nil {
 		return err
 	}
-	share := d.shareOf(source)
+	share := ts.shareOf(source)
 	who, err := share.Take(client)
 	if err != nil {
 		p := overLimit("limits.address_share", share.Each(), "one address may have no more than %d topics pulled by feed %s", share.Each(), source.Name)
@@ -37,12 +37,12 @@ func (d *demand) Follow(ctx context.Context, topic string, client netip.Addr, la
 		return p
 	}
 	answered := false
-	err = d.want(ctx, source, topic, lastEventID, func() {
+	err = ts.want(ctx, source, topic, lastEventID, func() {
 		answered = true
 		opened()
 	})
 	left := err == nil && !answered && ctx.Err() != nil
-	if _, refused := errors.AsType[*origin.StatusError](err); left || refused && d.noteRefusal(topic, source.MissFor) {
+	if _, refused := errors.AsType[*origin.StatusError](err); left || refused && ts.noteRefusal(topic, source.MissFor) {
 		time.AfterFunc(source.MissFor, func() { share.Give(who) })
 	} else {
 		share.Give(who)
@@ -51,80 +51,80 @@ func (d *demand) Follow(ctx context.Context, topic string, client netip.Addr, la
 }
 
 // noteRefusal remembers for a while that the origin has refused a topic. It returns false if that is known: then the origin was not asked again.
-func (d *demand) noteRefusal(topic string, missFor time.Duration) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.refused[topic] {
+func (ts *templates) noteRefusal(topic string, missFor time.Duration) bool {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if ts.refused[topic] {
 		return false
 	}
-	d.refused[topic] = true
+	ts.refused[topic] = true
 	time.AfterFunc(missFor, func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		delete(d.refused, topic)
+		ts.mu.Lock()
+		defer ts.mu.Unlock()
+		delete(ts.refused, topic)
 	})
 	return true
 }
 
 // shareOf returns the Quota of a source's topics.
-func (d *demand) shareOf(source *origin.Source) *clients.Quota {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	share := d.shares[source]
+func (ts *templates) shareOf(source *origin.Source) *clients.Quota {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	share := ts.shares[source]
 	if share == nil {
-		share = clients.NewShares(source.MaxPulls, cmp.Or(d.share, clients.DefaultShare))
-		d.shares[source] = share
+		share = clients.NewShares(source.MaxPulls, cmp.Or(ts.share, clients.DefaultShare))
+		ts.shares[source] = share
 	}
 	return share
 }
 
 // setShare changes the share of each client. Topics that are pulled already do not count towards the new one.
-func (d *demand) setShare(share float64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if share != d.share {
-		d.share = share
-		clear(d.shares)
+func (ts *templates) setShare(share float64) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if share != ts.share {
+		ts.share = share
+		clear(ts.shares)
 	}
 }
 
 // want makes the topic's owner pull it until ctx ends.
-func (d *demand) want(ctx context.Context, source *origin.Source, topic, lastEventID string, opened func()) error {
+func (ts *templates) want(ctx context.Context, source *origin.Source, topic, lastEventID string, opened func()) error {
 	answers := make(chan int, 1)
-	d.mu.Lock()
-	d.answers[topic], d.viewing.since[topic] = answers, time.Now()
-	d.mu.Unlock()
+	ts.mu.Lock()
+	ts.answers[topic], ts.viewing.since[topic] = answers, time.Now()
+	ts.mu.Unlock()
 	defer func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		delete(d.answers, topic)
-		delete(d.viewing.since, topic)
+		ts.mu.Lock()
+		defer ts.mu.Unlock()
+		delete(ts.answers, topic)
+		delete(ts.viewing.since, topic)
 	}()
-	d.node.Want(topic, lastEventID)
-	defer d.node.Unwant(topic)
+	ts.node.Want(topic, lastEventID)
+	defer ts.node.Unwant(topic)
 	// Subscribers stop waiting after five seconds. What they get then must not pass for the origin's state.
 	const reporter, patience = "template", 3 * time.Second
 	const subscriberWait = 4900 * time.Millisecond // their five seconds start just before this call
 	var again <-chan time.Time
 	began, overdue := time.Now(), time.After(patience)
-	defer d.logs.SourceUp(reporter, topic)
+	defer ts.logs.SourceUp(reporter, topic)
 	for open := false; ; {
 		select {
 		case <-overdue:
-			d.logs.SourceDown(reporter, topic, began)
+			ts.logs.SourceDown(reporter, topic, began)
 		case <-again:
-			d.node.Unwant(topic)
-			d.node.Want(topic, lastEventID)
+			ts.node.Unwant(topic)
+			ts.node.Want(topic, lastEventID)
 		case <-ctx.Done():
 			return nil
 		case status := <-answers:
 			switch {
 			case status == cluster.SourceOpen:
 				if source.EventTimeout > 0 { // a relay that has just joined has missed the report of a mark
-					d.feeds.awaitOutagesResumed(ctx)
+					ts.feeds.awaitOutagesResumed(ctx)
 				}
 				open, overdue, again = true, nil, nil
-				d.logs.SourceUp(reporter, topic)
+				ts.logs.SourceUp(reporter, topic)
 				opened()
 			case open: // the subscribers read the log, which also tells them of an end
 			case status == cluster.SourceNone:
@@ -144,10 +144,10 @@ func (d *demand) want(ctx context.Context, source *origin.Source, topic, lastEve
 }
 
 // Sourced implements cluster.Sources.
-func (d *demand) Sourced(topic string, status int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	answers := d.answers[topic]
+func (ts *templates) Sourced(topic string, status int) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	answers := ts.answers[topic]
 	if answers == nil {
 		return
 	}

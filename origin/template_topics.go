@@ -11,10 +11,10 @@ import (
 	"freshet/origin/internal/continuity"
 )
 
-// demand knows which topics of a template are pulled, and which ones the origin recently had or did not have. So
+// templateTopics knows which topics of a template are pulled, and which ones the origin recently had or did not have. So
 // clients that ask for a million names cause few requests to the origin. It remembers a bounded number of names of each
 // kind.
-type demand struct {
+type templateTopics struct {
 	// static after construction
 	most    int // pulls at once
 	rate    float64
@@ -57,9 +57,9 @@ const (
 	missBurst       = 5           // seconds' worth of misses at once
 )
 
-func newDemand(most, rate int, missFor time.Duration) *demand {
+func newTemplateTopics(most, rate int, missFor time.Duration) *templateTopics {
 	n := most * rememberPerPull
-	return &demand{
+	return &templateTopics{
 		most: most, rate: float64(rate), missFor: missFor,
 		pulled: make(map[string]struct{}), misses: newRecent[miss](n), had: newRecent[place](n), pauses: newRecent[pause](n),
 		tokens: float64(rate) * missBurst,
@@ -68,92 +68,92 @@ func newDemand(most, rate int, missFor time.Duration) *demand {
 
 // admit starts the topic's pull, unless there is a reason not to ask the origin. release ends the pull. A miss comes
 // with its status.
-func (d *demand) admit(topic string, now time.Time) (status int, refused unaskedReason) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if m, ok := d.misses.get(topic); ok && now.Before(m.until) {
+func (t *templateTopics) admit(topic string, now time.Time) (status int, refused unaskedReason) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if m, ok := t.misses.get(topic); ok && now.Before(m.until) {
 		return m.status, unaskedMiss
 	}
-	if _, twice := d.pulled[topic]; twice || len(d.pulled) >= d.most {
+	if _, twice := t.pulled[topic]; twice || len(t.pulled) >= t.most {
 		return 0, unaskedBusy
 	}
-	if p, ok := d.had.get(topic); !ok || now.Sub(p.seen) > rememberHad {
-		if !d.filled.IsZero() {
-			d.tokens = math.Min(d.rate*missBurst, d.tokens+d.rate*now.Sub(d.filled).Seconds())
+	if p, ok := t.had.get(topic); !ok || now.Sub(p.seen) > rememberHad {
+		if !t.filled.IsZero() {
+			t.tokens = math.Min(t.rate*missBurst, t.tokens+t.rate*now.Sub(t.filled).Seconds())
 		}
-		d.filled = now
+		t.filled = now
 		// Take the token now: all requests under way may turn out to be misses.
-		if d.tokens < 1 {
+		if t.tokens < 1 {
 			return 0, unaskedRate
 		}
-		d.tokens--
+		t.tokens--
 	}
-	d.pulled[topic] = struct{}{}
+	t.pulled[topic] = struct{}{}
 	return 0, ""
 }
 
 // hit notes that the origin has the topic, and gives the token back.
-func (d *demand) hit(topic string, now time.Time) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	p, ok := d.had.get(topic)
+func (t *templateTopics) hit(topic string, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p, ok := t.had.get(topic)
 	if !ok {
-		d.tokens = math.Min(d.rate*missBurst, d.tokens+1)
+		t.tokens = math.Min(t.rate*missBurst, t.tokens+1)
 	}
 	p.seen = now
-	d.had.put(topic, p)
+	t.had.put(topic, p)
 }
 
 // miss notes that the origin does not have the topic.
-func (d *demand) miss(topic string, status int, now time.Time) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.misses.put(topic, miss{status, now.Add(d.missFor)})
-	d.had.remove(topic)
+func (t *templateTopics) miss(topic string, status int, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.misses.put(topic, miss{status, now.Add(t.missFor)})
+	t.had.remove(topic)
 }
 
-// release ends the topic's pull. If the origin had the topic, demand remembers where the pull has ended.
-func (d *demand) release(topic string, at place) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.pulled, topic)
-	if p, ok := d.had.get(topic); ok {
+// release ends the topic's pull. If the origin had the topic, templateTopics remembers where the pull has ended.
+func (t *templateTopics) release(topic string, at place) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.pulled, topic)
+	if p, ok := t.had.get(topic); ok {
 		at.seen = p.seen
-		d.had.put(topic, at)
+		t.had.put(topic, at)
 	}
 }
 
 // keepPause remembers a wait that the topic's pull has left unfinished.
-func (d *demand) keepPause(topic string, p pause) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (t *templateTopics) keepPause(topic string, p pause) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if time.Since(p.until) < rememberPause {
-		d.pauses.put(topic, p)
+		t.pauses.put(topic, p)
 	}
 }
 
 // lastPause returns it for the next pull, so that subscribers who come and go do not reset the backoff.
-func (d *demand) lastPause(topic string) pause {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if p, _ := d.pauses.get(topic); time.Since(p.until) < rememberPause {
+func (t *templateTopics) lastPause(topic string) pause {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p, _ := t.pauses.get(topic); time.Since(p.until) < rememberPause {
 		return p
 	}
 	return pause{}
 }
 
 // count returns how many topics are pulled.
-func (d *demand) count() int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return len(d.pulled)
+func (t *templateTopics) count() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.pulled)
 }
 
 // lastPlace returns where the topic's last pull has ended.
-func (d *demand) lastPlace(topic string) place {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	p, _ := d.had.get(topic)
+func (t *templateTopics) lastPlace(topic string) place {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p, _ := t.had.get(topic)
 	return p
 }
 

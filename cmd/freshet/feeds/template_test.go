@@ -70,7 +70,7 @@ func (emptyCursors) Inspect(context.Context, string) (agree.Inspection, error) {
 }
 
 // playTemplate tells a story of topics below live/.
-func playTemplate(t *testing.T, tell func(t *testing.T, c *demand, n *puppetOwner, o *puppetOrigin)) {
+func playTemplate(t *testing.T, tell func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r, err := relay.New(relay.Config{Logs: cluster.New("alone", nil)})
@@ -85,7 +85,7 @@ func playTemplate(t *testing.T, tell func(t *testing.T, c *demand, n *puppetOwne
 		}
 		all := &Feeds{metrics: newMetrics(nil)}
 		all.configured.Store(&configured{templates: []*origin.Source{source}})
-		c := newDemand(all)
+		c := newTemplates(all)
 		c.join(n, r)
 		c.cursors = emptyCursors{}
 		if err := c.connect(source); err != nil {
@@ -106,7 +106,7 @@ func playTemplate(t *testing.T, tell func(t *testing.T, c *demand, n *puppetOwne
 
 // A topic is pulled from when somebody wants it until everybody has taken that back, or has not said so for long.
 func TestClusterTemplateLease(t *testing.T) {
-	playTemplate(t, func(t *testing.T, c *demand, n *puppetOwner, o *puppetOrigin) {
+	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin) {
 		c.Wanted("live/a", "r2", "7", false) // it is not this relay's
 		c.Wanted("news", "r2", "", false)    // no template has it
 		n.WantSaid(fmt.Sprint("news r2 ", cluster.SourceNone))
@@ -151,7 +151,7 @@ func TestClusterTemplateLease(t *testing.T) {
 
 // The origin's last word goes to all who wait, and to who asks later: unless that one has just begun to.
 func TestClusterTemplateLastWord(t *testing.T) {
-	playTemplate(t, func(t *testing.T, c *demand, n *puppetOwner, o *puppetOrigin) {
+	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin) {
 		c.charge("live/a", 5)
 		c.Wanted("live/a", "r2", "", false)
 		c.Wanted("live/a", "r3", "", false)
@@ -170,7 +170,7 @@ func TestClusterTemplateLastWord(t *testing.T) {
 		c.Wanted("live/a", "r3", "", false)
 		n.WantSaid("live/a r3 0")
 	})
-	playTemplate(t, func(t *testing.T, c *demand, n *puppetOwner, o *puppetOrigin) {
+	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin) {
 		c.charge("live/a", 5)
 		c.Wanted("live/a", "r2", "", false)
 		o.WantRequest("").Status(204)
@@ -180,7 +180,7 @@ func TestClusterTemplateLastWord(t *testing.T) {
 
 // A topic goes on under a new charge; with another owner it does not, and what it was open for is not taken back.
 func TestClusterTemplateCharges(t *testing.T) {
-	playTemplate(t, func(t *testing.T, c *demand, n *puppetOwner, o *puppetOrigin) {
+	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin) {
 		c.charge("live/a", 5)
 		c.Wanted("live/a", "r2", "", true) // it was open with the owner before
 		n.WantSaid("live/a r2 0")
@@ -211,7 +211,7 @@ func TestClusterTemplateCharges(t *testing.T) {
 
 // What the owner says decides for who waits here.
 func TestClusterTemplateFollow(t *testing.T) {
-	playTemplate(t, func(t *testing.T, c *demand, n *puppetOwner, o *puppetOrigin) {
+	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin) {
 		opened := 0
 		follow := func() (context.CancelFunc, chan error) {
 			ctx, stop := context.WithCancel(t.Context())
@@ -253,7 +253,7 @@ func TestClusterTemplateFollow(t *testing.T) {
 // One address has its share of the topics that are pulled. Those that the origin refused count for a moment longer, but each once. So do
 // those whose client did not wait for the answer.
 func TestClusterTemplateShare(t *testing.T) {
-	playTemplate(t, func(t *testing.T, c *demand, n *puppetOwner, o *puppetOrigin) {
+	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin) {
 		greedy, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 		follow := func(ctx context.Context, client netip.Addr, topic string) error {
 			done := make(chan error, 1)

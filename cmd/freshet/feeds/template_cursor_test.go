@@ -238,8 +238,8 @@ func (s *stage) countRecords(topic string) uint64 {
 
 func TestFewBareIDsAreRecorded(t *testing.T) {
 	play(t, quietTemplate, func(s *stage) {
-		s.feeds.demand.eventless.AllowN(time.Now(), eventlessPerDay-2)
-		s.feeds.demand.eventless.SetLimit(1e-9) // no turn comes back
+		s.feeds.templates.eventless.AllowN(time.Now(), eventlessPerDay-2)
+		s.feeds.templates.eventless.SetLimit(1e-9) // no turn comes back
 		for _, c := range []struct {
 			topic  string
 			events int
@@ -262,8 +262,8 @@ func TestFewBareIDsAreRecorded(t *testing.T) {
 
 func TestFewEmptyTopicsOfAMappedTemplateAreRecorded(t *testing.T) {
 	play(t, mappedTemplate, func(s *stage) {
-		s.feeds.demand.eventless.AllowN(time.Now(), eventlessPerDay-1)
-		s.feeds.demand.eventless.SetLimit(1e-9) // no turn comes back
+		s.feeds.templates.eventless.AllowN(time.Now(), eventlessPerDay-1)
+		s.feeds.templates.eventless.SetLimit(1e-9) // no turn comes back
 		for _, c := range []struct {
 			topic, events string
 			isKept        bool

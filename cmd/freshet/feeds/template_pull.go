@@ -35,22 +35,22 @@ func (p *topicPull) hasEnded() bool {
 
 // pull pulls a topic until it is stopped, or the origin refuses or ends the topic. It returns the status for the relays
 // that want the topic.
-func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
+func (ts *templates) pull(t *templateTopic, p *topicPull) (status int) {
 	if p.ctx.Err() != nil {
 		return 0
 	}
-	d.learnWaits()
-	newest, _ := d.logs.Newest(t.name)
-	d.mu.Lock()
+	ts.learnWaits()
+	newest, _ := ts.logs.Newest(t.name)
+	ts.mu.Lock()
 	viewersID, open := t.id, t.open
 	t.begun = newest != ""
-	d.mu.Unlock()
+	ts.mu.Unlock()
 	if newest != "" { // the log serves the viewer
 		viewersID = ""
 	}
-	records := newCursorLog(d.cursors, t.name, d.eventless)
+	records := newCursorLog(ts.cursors, t.name, ts.eventless)
 	defer records.close()
-	at := d.loadBookmark(p, records, t.name, viewersID, open)
+	at := ts.loadBookmark(p, records, t.name, viewersID, open)
 	if p.cursor != nil {
 		defer p.cursor.startRecording(p.ctx)()
 	}
@@ -58,29 +58,29 @@ func (d *demand) pull(t *demandedTopic, p *topicPull) (status int) {
 	var downSince time.Time
 	if p.source.EventTimeout > 0 {
 		p.silence = &topicSilence{silenceRecorder: silenceRecorder{log: records}}
-		at.LastEvent, downSince = d.timeoutStart(p, pulled, open)
+		at.LastEvent, downSince = ts.timeoutStart(p, pulled, open)
 		if newest == "" { // an empty topic would be dropped between two polls
-			defer d.cursors.Hold(sse.LogName(t.name)).Release()
+			defer ts.cursors.Hold(sse.LogName(t.name)).Release()
 		}
 	}
 	if p.ctx.Err() != nil { // what was loaded may be incomplete
 		return 0
 	}
-	d.feeds.outages.set(false, pulled)
-	defer d.feeds.outages.forget(pulled)
+	ts.feeds.outages.set(false, pulled)
+	defer ts.feeds.outages.forget(pulled)
 	if !downSince.IsZero() {
-		d.feeds.outages.downSince(downSince, pulled)
+		ts.feeds.outages.downSince(downSince, pulled)
 	}
-	d.feeds.metrics.topics.Inc()
-	defer d.feeds.metrics.topics.Dec()
-	open, err := d.followOrigin(t, p, at, open)
-	return d.finishPull(p, t.name, open, err)
+	ts.feeds.metrics.topics.Inc()
+	defer ts.feeds.metrics.topics.Dec()
+	open, err := ts.followOrigin(t, p, at, open)
+	return ts.finishPull(p, t.name, open, err)
 }
 
 // loadBookmark returns where a pull resumes, and gives it a topicCursor if it needs one.
-func (d *demand) loadBookmark(p *topicPull, records *cursorLog, topic, viewersID string, wasOpen bool) origin.Bookmark {
+func (ts *templates) loadBookmark(p *topicPull, records *cursorLog, topic, viewersID string, wasOpen bool) origin.Bookmark {
 	if sse.UsableID(viewersID) && p.source.ResumesFromEvents() {
-		d.node.SetOriginID(topic, viewersID)
+		ts.node.SetOriginID(topic, viewersID)
 	}
 	// A viewer who has seen the topic empty is owed all its events, and no log can tell that some are missing.
 	if at, ok := relayPosition(viewersID); ok && at.Seq == 0 {
@@ -89,12 +89,12 @@ func (d *demand) loadBookmark(p *topicPull, records *cursorLog, topic, viewersID
 	viewers := origin.Bookmark{Place: origin.Place{Cursor: viewersID}}
 	switch {
 	case needsTopicCursors(p.source):
-		p.cursor = newTopicCursor(records, d.logs, p.source.Name, topic)
+		p.cursor = newTopicCursor(records, ts.logs, p.source.Name, topic)
 		if recorded := p.cursor.load(p.ctx, wasOpen); recorded.Connected {
 			return recorded
 		}
-	case d.needsBareIDs(p.source, topic):
-		return d.loadBareID(p, records, topic, viewers, wasOpen)
+	case ts.needsBareIDs(p.source, topic):
+		return ts.loadBareID(p, records, topic, viewers, wasOpen)
 	case p.source.ResumesFromEvents():
 		return viewers
 	}
@@ -112,26 +112,26 @@ func relayPosition(id string) (at ringbuf.Position, ok bool) {
 
 // followOrigin runs the pull's source. Once the topic is open and shows its mark, if it has one, it answers the
 // relays that wait.
-func (d *demand) followOrigin(t *demandedTopic, p *topicPull, at origin.Bookmark, wasOpen bool) (open bool, err error) {
+func (ts *templates) followOrigin(t *templateTopic, p *topicPull, at origin.Bookmark, wasOpen bool) (open bool, err error) {
 	open = wasOpen
 	pulled := scope{p.source.Name, t.name}
 	// The callback must not block. A refusal or an end must not overtake its answer.
 	var opening sync.WaitGroup
 	err = p.source.FollowFrom(p.ctx, t.name, at, wasOpen, func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
+		ts.mu.Lock()
+		defer ts.mu.Unlock()
 		open = true
-		mayBeMarked := p.silence.isLoading() || d.feeds.outages.isMarked(pulled)
+		mayBeMarked := p.silence.isLoading() || ts.feeds.outages.isMarked(pulled)
 		if t.open || !mayBeMarked {
-			d.answerOpen(t, p)
+			ts.answerOpen(t, p)
 			return
 		}
 		opening.Go(func() {
 			p.silence.awaitLoad()
-			d.feeds.outages.awaitShown(p.ctx, pulled)
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			d.answerOpen(t, p)
+			ts.feeds.outages.awaitShown(p.ctx, pulled)
+			ts.mu.Lock()
+			defer ts.mu.Unlock()
+			ts.answerOpen(t, p)
 		})
 	})
 	opening.Wait()
@@ -139,16 +139,16 @@ func (d *demand) followOrigin(t *demandedTopic, p *topicPull, at origin.Bookmark
 }
 
 // finishPull turns the result of followOrigin into a status. It ends the topic if the origin has.
-func (d *demand) finishPull(p *topicPull, topic string, open bool, err error) (status int) {
+func (ts *templates) finishPull(p *topicPull, topic string, open bool, err error) (status int) {
 	var answer *origin.StatusError
 	switch {
 	case p.ctx.Err() != nil:
 		return 0
 	case errors.As(err, &answer) && answer.Status == http.StatusNoContent:
-		if err := d.node.End(p.ctx, topic); err != nil {
+		if err := ts.node.End(p.ctx, topic); err != nil {
 			return http.StatusServiceUnavailable
 		}
-		if !lastEventTime(d.logs, topic).IsZero() { // viewers may lack some events, and the log tells them of the end
+		if !lastEventTime(ts.logs, topic).IsZero() { // viewers may lack some events, and the log tells them of the end
 			return cluster.SourceOpen
 		}
 		return answer.Status
@@ -167,12 +167,12 @@ func (d *demand) finishPull(p *topicPull, topic string, open bool, err error) (s
 }
 
 // commit implements relay.CommitFeed.
-func (d *demand) commit(ctx context.Context, topic string, events []ringbuf.Entry, gap bool) (id string, err error) {
-	d.mu.Lock()
-	t := d.topics[topic] // it exists while it is pulled
+func (ts *templates) commit(ctx context.Context, topic string, events []ringbuf.Entry, gap bool) (id string, err error) {
+	ts.mu.Lock()
+	t := ts.topics[topic] // it exists while it is pulled
 	t.begun = true
 	pull := t.active
-	d.mu.Unlock()
+	ts.mu.Unlock()
 	id, err = pull.commit(ctx, topic, events, gap)
 	if err == nil {
 		pull.cursor.noteCommit(id)
@@ -185,17 +185,17 @@ func (d *demand) commit(ctx context.Context, topic string, events []ringbuf.Entr
 }
 
 // activePull returns the pull of a topic, for the callbacks of its source.
-func (d *demand) activePull(topic string) *topicPull {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.topics[topic].active
+func (ts *templates) activePull(topic string) *topicPull {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return ts.topics[topic].active
 }
 
 // Holds implements origin.Log.
-func (d *demand) Holds(topic string, e sse.Event) bool { return d.logs.Holds(topic, e) }
+func (ts *templates) Holds(topic string, e sse.Event) bool { return ts.logs.Holds(topic, e) }
 
 // ExpectRepeats is an optional method of origin.Sink.
-func (d *demand) ExpectRepeats(topic string) { d.activePull(topic).expectRepeats() }
+func (ts *templates) ExpectRepeats(topic string) { ts.activePull(topic).expectRepeats() }
 
 // Newest implements origin.Log.
-func (d *demand) Newest(topic string) (id string, given bool) { return d.logs.Newest(topic) }
+func (ts *templates) Newest(topic string) (id string, given bool) { return ts.logs.Newest(topic) }

@@ -169,7 +169,7 @@ func TestReloadDuringAnOutageFreezesNoTopic(t *testing.T) {
 // Some origins open a stream for any name.
 func TestMadeUpNamesLeaveFewRecords(t *testing.T) {
 	play(t, quietTemplate, func(s *stage) {
-		s.feeds.demand.eventless.AllowN(time.Now(), eventlessPerDay-2)
+		s.feeds.templates.eventless.AllowN(time.Now(), eventlessPerDay-2)
 		for _, name := range []string{"t", "a", "b", "t"} {
 			l, _ := s.openFor(name, "")
 			time.Sleep(15 * time.Second)
@@ -232,7 +232,7 @@ func (n lateCursors) Inspect(ctx context.Context, log string) (agree.Inspection,
 }
 
 func (s *stage) delayCursorLogs(by time.Duration) {
-	s.feeds.demand.cursors = lateCursors{s.node, time.Now().Add(by)}
+	s.feeds.templates.cursors = lateCursors{s.node, time.Now().Add(by)}
 }
 
 func TestNewTopicDoesNotWaitForALateRecord(t *testing.T) {
@@ -267,7 +267,7 @@ func TestLateRecordMarksOnlyATopicWithoutEvents(t *testing.T) {
 }
 
 func (s *stage) recordedSilence() silenceRecord {
-	log := newCursorLog(s.node, "t", s.feeds.demand.eventless)
+	log := newCursorLog(s.node, "t", s.feeds.templates.eventless)
 	defer log.close()
 	body, _ := log.newest(s.t.Context(), silenceRecordKey)
 	r, _ := parseSilenceRecord(body)
@@ -319,9 +319,9 @@ func TestUnreadableRecordKeepsTheMarkOfATopicWithoutEvents(t *testing.T) {
 		l.wantDownAfter(100 * time.Second)
 		s.origin.dropRequests()
 		s.delayCursorLogs(time.Hour)
-		s.feeds.demand.mu.Lock()
-		s.feeds.demand.viewing.since["t"] = time.Now() // as if the earlier viewers were at a relay that has died
-		s.feeds.demand.mu.Unlock()
+		s.feeds.templates.mu.Lock()
+		s.feeds.templates.viewing.since["t"] = time.Now() // as if the earlier viewers were at a relay that has died
+		s.feeds.templates.mu.Unlock()
 		s.reloadSources()
 		s.origin.WantRequest("").Open()
 		time.Sleep(time.Minute)
@@ -343,9 +343,9 @@ func TestPullThatStopsDuringTheLoadLeavesNoMark(t *testing.T) {
 func TestViewerWhoLeavesDuringTheLoadAddsNoSilence(t *testing.T) {
 	afterOneVisit(t, quietTemplate, func(s *stage) {
 		s.delayCursorLogs(time.Second)
-		s.feeds.demand.Wanted("t", "other", "", false)
+		s.feeds.templates.Wanted("t", "other", "", false)
 		time.Sleep(time.Second / 2)
-		s.feeds.demand.Unwanted("t", "other")
+		s.feeds.templates.Unwanted("t", "other")
 		s.origin.WantRequest("1").Open()
 		time.Sleep(time.Hour)
 		l, _ := s.resumeT()

@@ -57,12 +57,12 @@ func (s *topicSilence) noteEvent() {
 	}
 }
 
-// viewing is what demand knows about the viewers of topics.
+// viewing is what templates knows about the viewers of topics.
 type viewing struct {
 	askOthers func(ctx context.Context, topic string) map[string]time.Duration // watchedQuestion
 	telling   sync.Mutex                                                       // orders the calls of SetWatched
 
-	// Guarded by demand.mu.
+	// Guarded by templates.mu.
 	since map[string]time.Time // by topic, since when this relay has had viewers
 }
 
@@ -78,15 +78,15 @@ type visit struct {
 }
 
 // wasPolled reports whether the visit that ends now is a poll for event_timeout. The caller holds mu.
-func (t *demandedTopic) wasPolled() bool {
+func (t *templateTopic) wasPolled() bool {
 	return t.newest.source.EventTimeout > 0 && t.open && time.Since(t.visit.served) < pollTime
 }
 
 // watchedFor answers watchedQuestion.
-func (d *demand) watchedFor(_ context.Context, topic string) (time.Duration, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	since, isWatched := d.viewing.since[topic]
+func (ts *templates) watchedFor(_ context.Context, topic string) (time.Duration, error) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	since, isWatched := ts.viewing.since[topic]
 	if !isWatched {
 		return 0, nil
 	}
@@ -95,37 +95,37 @@ func (d *demand) watchedFor(_ context.Context, topic string) (time.Duration, err
 
 // timeoutStart returns the time from which a new pull's event_timeout counts. downSince is zero unless it has expired.
 // wasOpen says that the pull continues another.
-func (d *demand) timeoutStart(p *topicPull, s scope, wasOpen bool) (start, downSince time.Time) {
-	lastEvent := lastEventTime(d.logs, s.Pattern)
-	if lastEvent.IsZero() && !wasOpen && !d.feeds.outages.isInherited(s) {
+func (ts *templates) timeoutStart(p *topicPull, s scope, wasOpen bool) (start, downSince time.Time) {
+	lastEvent := lastEventTime(ts.logs, s.Pattern)
+	if lastEvent.IsZero() && !wasOpen && !ts.feeds.outages.isInherited(s) {
 		p.silence.late, p.silence.endLate = context.WithTimeout(p.ctx, lateLoadPatience)
 		return time.Time{}, time.Time{}
 	}
-	silence, downSince := d.passedSilence(p.ctx, p, s, lastEvent, wasOpen)
+	silence, downSince := ts.passedSilence(p.ctx, p, s, lastEvent, wasOpen)
 	return time.Now().Add(-silence), downSince
 }
 
 // LoadSilence is an optional method of origin.Log. It loads what timeoutStart has not waited for.
-func (d *demand) LoadSilence(ctx context.Context, topic string, inherit func(silence time.Duration) bool) {
-	p := d.activePull(topic)
+func (ts *templates) LoadSilence(ctx context.Context, topic string, inherit func(silence time.Duration) bool) {
+	p := ts.activePull(topic)
 	if p.silence.late == nil {
 		return
 	}
 	defer p.silence.endLate()
 	s := scope{p.source.Name, topic}
-	silence, downSince := d.passedSilence(ctx, p, s, time.Time{}, false)
+	silence, downSince := ts.passedSilence(ctx, p, s, time.Time{}, false)
 	if inherit(silence) && !downSince.IsZero() {
-		d.feeds.outages.downSince(downSince, s)
+		ts.feeds.outages.downSince(downSince, s)
 	}
 }
 
 // passedSilence returns how much of event_timeout has passed, and when it expired, or zero.
-func (d *demand) passedSilence(ctx context.Context, p *topicPull, s scope, lastEvent time.Time, wasOpen bool) (silence time.Duration, downSince time.Time) {
+func (ts *templates) passedSilence(ctx context.Context, p *topicPull, s scope, lastEvent time.Time, wasOpen bool) (silence time.Duration, downSince time.Time) {
 	if wasOpen {
-		silence = d.longestWatched(ctx, s.Pattern)
+		silence = ts.longestWatched(ctx, s.Pattern)
 	}
 	recorded, isKnown := p.silence.load(ctx, lastEvent)
-	timeout, isInherited := p.source.EventTimeout, d.feeds.outages.isInherited(s)
+	timeout, isInherited := p.source.EventTimeout, ts.feeds.outages.isInherited(s)
 	// Without the record all time counts, since a needless mark is safer than a missing one. An older release
 	// records nothing, and leaves only its outage.
 	lacksRecord := !isKnown || recorded.Silence == 0 && isInherited
@@ -151,11 +151,11 @@ func (d *demand) passedSilence(ctx context.Context, p *topicPull, s scope, lastE
 }
 
 // longestWatched returns the longest time for which one relay has had viewers of a topic until now.
-func (d *demand) longestWatched(ctx context.Context, topic string) time.Duration {
-	longest, _ := d.watchedFor(ctx, topic)
+func (ts *templates) longestWatched(ctx context.Context, topic string) time.Duration {
+	longest, _ := ts.watchedFor(ctx, topic)
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	for _, watched := range d.viewing.askOthers(ctx, topic) {
+	for _, watched := range ts.viewing.askOthers(ctx, topic) {
 		longest = max(longest, watched)
 	}
 	return longest
@@ -170,16 +170,16 @@ func lastEventTime(logs *topic.Set, name string) time.Time {
 }
 
 // SaveSilence is an optional method of origin.Log.
-func (d *demand) SaveSilence(ctx context.Context, topic string, silence func() time.Duration) {
-	p := d.activePull(topic)
-	lastEvent := lastEventTime(d.logs, topic)
+func (ts *templates) SaveSilence(ctx context.Context, topic string, silence func() time.Duration) {
+	p := ts.activePull(topic)
+	lastEvent := lastEventTime(ts.logs, topic)
 	passed := silence()
 	r := silenceRecord{LastEvent: millisecondsOf(lastEvent), Silence: passed.Milliseconds()}
 	switch s := (scope{p.source.Name, topic}); {
 	case passed >= p.source.EventTimeout:
-		since := d.feeds.outages.since(s)
+		since := ts.feeds.outages.since(s)
 		r.DownSince = cmp.Or(since, time.Now()).UnixMilli() // the pull's health may be about to report it
-	case !lastEvent.IsZero() && d.feeds.outages.isMarked(s):
+	case !lastEvent.IsZero() && ts.feeds.outages.isMarked(s):
 		r.Silence = max(r.Silence, 1) // without a record, a successor takes this outage for an expired event_timeout
 	}
 	p.silence.save(ctx, r)
@@ -187,18 +187,18 @@ func (d *demand) SaveSilence(ctx context.Context, topic string, silence func() t
 
 // tellWatched tells the topic's pull that it has got viewers, or lost them. The caller holds mu, which the pull's
 // health may be waiting for, so another goroutine does it.
-func (d *demand) tellWatched(t *demandedTopic) {
-	if !t.pulled() || t.newest.source.EventTimeout == 0 || !d.running() {
+func (ts *templates) tellWatched(t *templateTopic) {
+	if !t.pulled() || t.newest.source.EventTimeout == 0 || !ts.running() {
 		return
 	}
 	source := t.newest.source
-	d.pulls.Go(func() {
-		d.viewing.telling.Lock()
-		defer d.viewing.telling.Unlock()
-		d.mu.Lock()
+	ts.pulls.Go(func() {
+		ts.viewing.telling.Lock()
+		defer ts.viewing.telling.Unlock()
+		ts.mu.Lock()
 		isWatched, last := len(t.wanters) > 0, t.visit
 		t.visit.isTold = last.isPoll
-		d.mu.Unlock()
+		ts.mu.Unlock()
 		switch {
 		case !last.isPoll:
 			source.SetWatched(t.name, isWatched)

@@ -108,8 +108,8 @@ func (h heldRecords) CommitBatch(ctx context.Context, batch []ringbuf.Submission
 
 func TestViewerOfAClosingTopicWaitsForTheReplay(t *testing.T) {
 	play(t, plainTemplate, func(s *stage) {
-		records := heldRecords{s.feeds.demand.cursors, make(chan struct{})}
-		s.feeds.demand.cursors = records
+		records := heldRecords{s.feeds.templates.cursors, make(chan struct{})}
+		s.feeds.templates.cursors = records
 		s.visitEmptyTopic("id: 0\n\n")
 
 		asked := s.askState()

@@ -17,21 +17,21 @@ import (
 	"freshet/relay/topic"
 )
 
-// demand pulls the topics of templates, while somebody subscribes. The owner of a topic pulls it, even if all
+// templates pulls the topics of all template feeds, while somebody subscribes. The owner of a topic pulls it, even if all
 // subscribers are at other relays.
 //
 //	relay --Follow--> Want  ~~~ cluster ~~~>  Wanted --Follow------> origin.Source
 //	      <--opened-- Sourced <~~~~~~~~~~~~~  Sourced <--opened, status--+   |
 //	                  the topic's log  <~~~~  Feed <--------------- Append --+
 //
-// The left half (demand_follow.go) is at each relay with subscribers, the right half (this file and demand_pull.go)
+// The left half (template_follow.go) is at each relay with subscribers, the right half (this file and template_pull.go)
 // at the owner.
-type demand struct {
-	*relay.Intake // with it, demand is the Sink of the sources
+type templates struct {
+	*relay.Intake // with it, templates is the Sink of the sources
 
 	// Static after join.
 	feeds   *Feeds
-	node    demandNode
+	node    templateNode
 	logs    *topic.Set
 	cursors cursorNode
 	linger  time.Duration // how long a topic is still pulled when no relay wants it any more
@@ -47,19 +47,19 @@ type demand struct {
 	ctx     context.Context   // of all pulls; nil until run is called
 	pulls   sync.WaitGroup    // the pulls that are under way
 	charged map[string]uint64 // the epochs under which this relay owns topics
-	topics  map[string]*demandedTopic
+	topics  map[string]*templateTopic
 	share   float64                           // the largest part of a template's max_pulls for one client address; 0 = the default
 	shares  map[*origin.Source]*clients.Quota // how many pulled topics count for each client
 	refused map[string]bool                   // topics that still count for a client after their origin has refused them
 	answers map[string]chan int               // by topic: the owner's newest answer, for the call of Follow that waits
 
 	// highestPull is the highest FeedMark.Pull of all pulls that have ended, and the first one of the next. A topic's
-	// log refuses a lower number than it has seen, and outlives the demandedTopic.
+	// log refuses a lower number than it has seen, and outlives the templateTopic.
 	highestPull uint64
 }
 
-// A demandNode is the part of the cluster that demand needs; *cluster.Node implements it.
-type demandNode interface {
+// A templateNode is the part of the cluster that templates needs; *cluster.Node implements it.
+type templateNode interface {
 	feeder
 	End(ctx context.Context, topic string) error
 	Want(topic, id string)
@@ -68,8 +68,8 @@ type demandNode interface {
 	Sourced(topic, to string, status int)
 }
 
-// A demandedTopic is a topic that this relay owns, and that some relays want. This relay can be one of them.
-type demandedTopic struct {
+// A templateTopic is a topic that this relay owns, and that some relays want. This relay can be one of them.
+type templateTopic struct {
 	name    string
 	source  *origin.Source       // nil = no template has the topic any more
 	wanters map[string]time.Time // the relays that want the topic, and when their leases end
@@ -88,115 +88,115 @@ type demandedTopic struct {
 }
 
 // pulled reports whether a pull is under way and not being stopped.
-func (t *demandedTopic) pulled() bool { return t.newest != nil && !t.over && t.newest.ctx.Err() == nil }
+func (t *templateTopic) pulled() bool { return t.newest != nil && !t.over && t.newest.ctx.Err() == nil }
 
 // stop ends the pull that is under way.
-func (t *demandedTopic) stop() {
+func (t *templateTopic) stop() {
 	t.unused = time.Time{}
 	t.newest.stop()
 }
 
-func newDemand(f *Feeds) *demand {
+func newTemplates(f *Feeds) *templates {
 	// A relay that wants a topic sends a message three times within linger. A message can be late by grace.
 	const grace = 10 * time.Second
 	linger := cmp.Or(f.linger, 30*time.Second)
-	return &demand{
+	return &templates{
 		feeds: f, linger: linger, lease: linger + grace, shares: map[*origin.Source]*clients.Quota{}, charged: map[string]uint64{},
-		topics: map[string]*demandedTopic{}, refused: map[string]bool{}, answers: map[string]chan int{},
+		topics: map[string]*templateTopic{}, refused: map[string]bool{}, answers: map[string]chan int{},
 		learnWaits: func() {},
 		viewing:    viewing{since: map[string]time.Time{}},
 		eventless:  rate.NewLimiter(rate.Every(24*time.Hour/eventlessPerDay), eventlessPerDay),
 	}
 }
 
-func (d *demand) join(n demandNode, r *relay.Relay) {
-	d.node, d.logs, d.Intake = n, r.Topics(), r.Intake(d.commit)
+func (ts *templates) join(n templateNode, r *relay.Relay) {
+	ts.node, ts.logs, ts.Intake = n, r.Topics(), r.Intake(ts.commit)
 }
 
-// connect makes demand the Sink of a source, and checks the source.
-func (d *demand) connect(source *origin.Source) error {
-	source.Sink, source.Log, source.Store = d, d, store{d.feeds.states, d.commit}
-	source.Health = func(topic string, err error) { d.feeds.outages.noteHealth(err, scope{source.Name, topic}) }
-	source.Throttle = d.feeds.throttles.of(source.Name)
-	source.MakeRoom = func(ctx context.Context) bool { return d.makeRoom(ctx, source) }
-	source.TopicBookmarked = func(topic string, b origin.Bookmark) { d.activePull(topic).cursor.noteBookmark(b) }
+// connect makes templates the Sink of a source, and checks the source.
+func (ts *templates) connect(source *origin.Source) error {
+	source.Sink, source.Log, source.Store = ts, ts, store{ts.feeds.states, ts.commit}
+	source.Health = func(topic string, err error) { ts.feeds.outages.noteHealth(err, scope{source.Name, topic}) }
+	source.Throttle = ts.feeds.throttles.of(source.Name)
+	source.MakeRoom = func(ctx context.Context) bool { return ts.makeRoom(ctx, source) }
+	source.TopicBookmarked = func(topic string, b origin.Bookmark) { ts.activePull(topic).cursor.noteBookmark(b) }
 	recordMessages(source)
 	return source.Check()
 }
 
 // run pulls topics until ctx ends.
-func (d *demand) run(ctx context.Context) {
-	d.mu.Lock()
-	d.ctx = ctx
-	for _, t := range d.topics {
-		d.start(t)
+func (ts *templates) run(ctx context.Context) {
+	ts.mu.Lock()
+	ts.ctx = ctx
+	for _, t := range ts.topics {
+		ts.start(t)
 	}
-	d.mu.Unlock()
+	ts.mu.Unlock()
 	<-ctx.Done()
-	d.mu.Lock() // after this, no pull starts
-	for _, t := range d.topics {
+	ts.mu.Lock() // after this, no pull starts
+	for _, t := range ts.topics {
 		t.expiry.Stop()
 	}
-	d.mu.Unlock()
-	d.pulls.Wait()
+	ts.mu.Unlock()
+	ts.pulls.Wait()
 }
 
 // running reports whether pulls can start. The caller holds mu.
-func (d *demand) running() bool { return d.ctx != nil && d.ctx.Err() == nil }
+func (ts *templates) running() bool { return ts.ctx != nil && ts.ctx.Err() == nil }
 
 // charge sets the epoch under which this relay owns a topic; 0 = another relay owns it.
-func (d *demand) charge(topic string, epoch uint64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.template(topic) == nil || d.charged[topic] == epoch {
+func (ts *templates) charge(topic string, epoch uint64) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if ts.template(topic) == nil || ts.charged[topic] == epoch {
 		return
 	}
 	if epoch == 0 {
-		delete(d.charged, topic)
+		delete(ts.charged, topic)
 	} else {
-		d.charged[topic] = epoch
+		ts.charged[topic] = epoch
 	}
-	if t := d.topics[topic]; t != nil && !t.over {
+	if t := ts.topics[topic]; t != nil && !t.over {
 		if t.pulled() {
 			t.stop()
 		}
-		d.start(t)
+		ts.start(t)
 	}
 }
 
 // renew raises the epoch of a pull that goes on. A charge with that epoch follows.
-func (d *demand) renew(topic string, epoch uint64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if t := d.topics[topic]; t != nil && t.pulled() && t.newest.tenure.renew(epoch) {
-		d.charged[topic] = epoch
+func (ts *templates) renew(topic string, epoch uint64) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t := ts.topics[topic]; t != nil && t.pulled() && t.newest.tenure.renew(epoch) {
+		ts.charged[topic] = epoch
 	}
 }
 
 // template returns the source of a topic, or nil.
-func (d *demand) template(topic string) *origin.Source {
-	if d.logs != nil && d.logs.IsDerived(topic) {
+func (ts *templates) template(topic string) *origin.Source {
+	if ts.logs != nil && ts.logs.IsDerived(topic) {
 		return nil
 	}
-	return d.feeds.configured.Load().template(topic)
+	return ts.feeds.configured.Load().template(topic)
 }
 
 // reconsider is called after a reload. It makes sure that each topic is pulled from its current source.
-func (d *demand) reconsider() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for source := range d.shares {
-		if !d.feeds.configured.Load().has(source) {
-			delete(d.shares, source)
+func (ts *templates) reconsider() {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	for source := range ts.shares {
+		if !ts.feeds.configured.Load().has(source) {
+			delete(ts.shares, source)
 		}
 	}
-	for topic := range d.charged {
-		if d.template(topic) == nil {
-			delete(d.charged, topic)
+	for topic := range ts.charged {
+		if ts.template(topic) == nil {
+			delete(ts.charged, topic)
 		}
 	}
-	for _, t := range d.topics {
-		source := d.template(t.name)
+	for _, t := range ts.topics {
+		source := ts.template(t.name)
 		if source == t.source {
 			continue
 		}
@@ -205,32 +205,32 @@ func (d *demand) reconsider() {
 			t.stop()
 		}
 		if source == nil {
-			d.answer(t, cluster.SourceNone)
+			ts.answer(t, cluster.SourceNone)
 			clear(t.wanters)
-			d.release(t)
+			ts.release(t)
 			continue
 		}
-		d.start(t)
+		ts.start(t)
 	}
 }
 
 // Wanted implements cluster.Sources.
-func (d *demand) Wanted(topic, from, id string, known bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	source := d.template(topic)
+func (ts *templates) Wanted(topic, from, id string, known bool) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	source := ts.template(topic)
 	if source == nil {
-		d.node.Sourced(topic, from, cluster.SourceNone)
+		ts.node.Sourced(topic, from, cluster.SourceNone)
 		return
 	}
-	if d.charged[topic] == 0 {
+	if ts.charged[topic] == 0 {
 		return // the relay asks again, perhaps another owner
 	}
-	t := d.topics[topic]
+	t := ts.topics[topic]
 	if t == nil {
-		t = &demandedTopic{name: topic, source: source, id: id, open: known, wanters: map[string]time.Time{}, asking: map[string]bool{}}
-		t.expiry = time.AfterFunc(d.lease, func() { d.expire(t) })
-		d.topics[topic] = t
+		t = &templateTopic{name: topic, source: source, id: id, open: known, wanters: map[string]time.Time{}, asking: map[string]bool{}}
+		t.expiry = time.AfterFunc(ts.lease, func() { ts.expire(t) })
+		ts.topics[topic] = t
 	}
 	t.source = source
 	isClosing := len(t.wanters) == 0 && !t.pulled()
@@ -238,41 +238,41 @@ func (d *demand) Wanted(topic, from, id string, known bool) {
 		t.id, t.open = id, false
 	}
 	if len(t.wanters) == 0 {
-		t.expiry.Reset(d.lease)
+		t.expiry.Reset(ts.lease)
 		t.visit = visit{began: time.Now(), served: time.Now()}
-		d.tellWatched(t)
+		ts.tellWatched(t)
 	}
-	t.wanters[from] = time.Now().Add(d.lease)
+	t.wanters[from] = time.Now().Add(ts.lease)
 	t.unused = time.Time{}
 	if t.over && known { // the relay has missed the answer, and no longer wants the topic when it gets it
-		d.node.Sourced(topic, from, t.status)
+		ts.node.Sourced(topic, from, t.status)
 		return
 	}
 	if t.open {
-		d.node.Sourced(topic, from, cluster.SourceOpen)
+		ts.node.Sourced(topic, from, cluster.SourceOpen)
 	} else {
 		t.asking[from] = true
 	}
 	if !t.pulled() {
-		d.start(t)
+		ts.start(t)
 	}
 }
 
 // Unwanted implements cluster.Sources.
-func (d *demand) Unwanted(topic, from string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if t := d.topics[topic]; t != nil {
+func (ts *templates) Unwanted(topic, from string) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t := ts.topics[topic]; t != nil {
 		delete(t.wanters, from)
 		delete(t.asking, from)
-		d.release(t)
+		ts.release(t)
 	}
 }
 
 // expire removes the relays whose lease on the topic has ended.
-func (d *demand) expire(t *demandedTopic) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (ts *templates) expire(t *templateTopic) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
 	now, next := time.Now(), time.Time{}
 	for from, until := range t.wanters {
 		if !until.After(now) {
@@ -282,23 +282,23 @@ func (d *demand) expire(t *demandedTopic) {
 			next = until
 		}
 	}
-	if d.release(t); !next.IsZero() && d.running() {
+	if ts.release(t); !next.IsZero() && ts.running() {
 		t.expiry.Reset(next.Sub(now))
 	}
 }
 
 // release stops the pull of a topic that no relay wants, and forgets the topic when the pull has ended. A pull that has
 // brought events, or that counts the silence after a poll, continues for linger. The caller holds mu.
-func (d *demand) release(t *demandedTopic) {
-	if len(t.wanters) > 0 || d.topics[t.name] != t {
+func (ts *templates) release(t *templateTopic) {
+	if len(t.wanters) > 0 || ts.topics[t.name] != t {
 		return
 	}
-	if t.pulled() && d.running() {
+	if t.pulled() && ts.running() {
 		if isPoll := t.wasPolled(); t.unused.IsZero() && (t.begun || isPoll) {
 			t.unused, t.visit.isPoll = time.Now(), isPoll
-			d.tellWatched(t)
+			ts.tellWatched(t)
 		}
-		if left := time.Until(t.unused.Add(d.linger)); left > 0 {
+		if left := time.Until(t.unused.Add(ts.linger)); left > 0 {
 			t.expiry.Reset(left)
 			return
 		}
@@ -307,28 +307,28 @@ func (d *demand) release(t *demandedTopic) {
 	}
 	t.expiry.Stop()
 	if t.newest == nil || t.newest.hasEnded() {
-		delete(d.topics, t.name)
+		delete(ts.topics, t.name)
 	}
 }
 
 // makeRoom stops the pull of a source that was unused for the longest time, and waits until it has ended. It returns
 // false if all pulls are in use, or ctx has ended.
-func (d *demand) makeRoom(ctx context.Context, source *origin.Source) bool {
-	d.mu.Lock()
-	var longest *demandedTopic
-	for _, t := range d.topics {
+func (ts *templates) makeRoom(ctx context.Context, source *origin.Source) bool {
+	ts.mu.Lock()
+	var longest *templateTopic
+	for _, t := range ts.topics {
 		unused := len(t.wanters) == 0 && t.newest != nil && t.newest.source == source && !t.newest.hasEnded()
 		if unused && (longest == nil || t.unused.Before(longest.unused)) { // pulls that are being stopped come first
 			longest = t
 		}
 	}
 	if longest == nil {
-		d.mu.Unlock()
+		ts.mu.Unlock()
 		return false
 	}
 	longest.stop()
 	ended := longest.newest.ended
-	d.mu.Unlock()
+	ts.mu.Unlock()
 	select {
 	case <-ended:
 		return true
@@ -338,54 +338,54 @@ func (d *demand) makeRoom(ctx context.Context, source *origin.Source) bool {
 }
 
 // start starts the pull of a topic, if a relay wants it and this relay owns it. The caller holds mu.
-func (d *demand) start(t *demandedTopic) {
-	epoch := d.charged[t.name]
-	if !d.running() || epoch == 0 || len(t.wanters) == 0 {
+func (ts *templates) start(t *templateTopic) {
+	epoch := ts.charged[t.name]
+	if !ts.running() || epoch == 0 || len(t.wanters) == 0 {
 		return
 	}
 	before, p := t.newest, &topicPull{source: t.source, ended: make(chan struct{})}
-	p.ctx, p.stop = context.WithCancel(d.ctx)
-	p.node, p.tenure, p.mark = d.node, newTenure(epoch), agree.FeedMark{Name: sse.LogName(t.name), Epoch: epoch}
+	p.ctx, p.stop = context.WithCancel(ts.ctx)
+	p.node, p.tenure, p.mark = ts.node, newTenure(epoch), agree.FeedMark{Name: sse.LogName(t.name), Epoch: epoch}
 	t.newest, t.over = p, false
-	d.pulls.Go(func() {
+	ts.pulls.Go(func() {
 		defer p.stop()
 		if before != nil {
 			<-before.ended
 		}
-		d.mu.Lock()
-		t.active, p.mark.Pull = p, d.highestPull
-		d.mu.Unlock()
-		status := d.pull(t, p)
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.highestPull = max(d.highestPull, p.mark.Pull)
+		ts.mu.Lock()
+		t.active, p.mark.Pull = p, ts.highestPull
+		ts.mu.Unlock()
+		status := ts.pull(t, p)
+		ts.mu.Lock()
+		defer ts.mu.Unlock()
+		ts.highestPull = max(ts.highestPull, p.mark.Pull)
 		close(p.ended)
 		if t.newest == p && p.ctx.Err() == nil {
 			t.over, t.status = true, status
-			d.answer(t, status)
+			ts.answer(t, status)
 		}
-		d.release(t)
+		ts.release(t)
 	})
 }
 
 // answerOpen lets the relays serve their subscribers. The caller holds mu.
-func (d *demand) answerOpen(t *demandedTopic, p *topicPull) {
+func (ts *templates) answerOpen(t *templateTopic, p *topicPull) {
 	if p.ctx.Err() == nil {
 		if !t.open {
 			t.visit.served = time.Now()
 		}
 		t.open = true
-		d.answer(t, cluster.SourceOpen)
+		ts.answer(t, cluster.SourceOpen)
 	}
 	if len(t.wanters) == 0 { // they may have left before the pull could be told
-		d.tellWatched(t)
+		ts.tellWatched(t)
 	}
 }
 
 // answer answers the relays that wait. The caller holds mu.
-func (d *demand) answer(t *demandedTopic, status int) {
+func (ts *templates) answer(t *templateTopic, status int) {
 	for from := range t.asking {
-		d.node.Sourced(t.name, from, status)
+		ts.node.Sourced(t.name, from, status)
 	}
 	clear(t.asking)
 }
