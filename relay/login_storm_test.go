@@ -83,11 +83,12 @@ func (s loginStorm) play(t *testing.T) {
 func (s loginStorm) logIn(ctx context.Context, r *Relay, page int, live *atomic.Int64) {
 	random := rand.New(rand.NewPCG(uint64(page), 0))
 	address := page % s.addresses
+	target := fmt.Sprintf("/events?topic=a%[1]d&topic=b%[1]d&topic=c%[1]d&topic=d%[1]d&topic=e%[1]d", page)
 	patience, pause := 9*time.Second, time.Duration(0)
 	for ctx.Err() == nil {
 		time.Sleep(pause + time.Duration(random.Int64N(int64(2*time.Second))))
 		attempt, giveUp := context.WithCancel(ctx)
-		req := httptest.NewRequestWithContext(attempt, "GET", "/events?topic=a&topic=b&topic=c&topic=d&topic=e", nil)
+		req := httptest.NewRequestWithContext(attempt, "GET", target, nil)
 		req.RemoteAddr = fmt.Sprintf("198.18.%d.%d:1", address>>8, address&255)
 		req.Header.Set("Cookie", fmt.Sprint("session=", page))
 		w := &loginAttempt{sink: newSink(), timeout: time.AfterFunc(patience, giveUp), live: live}
