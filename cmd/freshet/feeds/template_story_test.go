@@ -165,11 +165,11 @@ func TestStoryTemplateWithoutIDs(t *testing.T) {
 // resumes; from a position of the old relay it cannot, and the subscriber is told of a gap. An origin
 // that is a relay knows its own positions.
 func TestStoryTemplateAfterARestart(t *testing.T) {
-	play(t, anyTopic, func(s *stage) {
+	synctest.Test(t, func(t *testing.T) {
 		// In a bubble it is the year 2000, in which no relay was ever started.
 		time.Sleep(time.Until(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)))
-		o := s.origin
-		s = newStage(s.t, anyTopic, o, relay.Config{})
+		o := &puppetOrigin{t: t, requests: make(chan *pulled, 10)}
+		s := newStage(t, anyTopic, o, relay.Config{})
 		asked := s.Ask("a", "")
 		p := o.WantRequest("").Open()
 		l := <-asked
