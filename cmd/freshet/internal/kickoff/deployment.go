@@ -66,9 +66,15 @@ func deploy(ctx context.Context, o options) (*deployment, error) {
 	return d, nil
 }
 
+// addressOf returns a relay's public address as the crowd reports it. Its URL has the certificate's name.
+func addressOf(relay *child.Process) string {
+	url := relay.URL("public")
+	return "127.0.0.1" + url[strings.LastIndex(url, ":"):]
+}
+
 func (d *deployment) urls() (list []string) {
 	for _, relay := range d.relays {
-		list = append(list, relay.URL("public"))
+		list = append(list, "https://"+addressOf(relay))
 	}
 	return list
 }
@@ -89,7 +95,7 @@ func (d *deployment) failFeedReader(ctx context.Context, graceful bool) (address
 	for began := time.Now(); time.Since(began) < stallLimit && ctx.Err() == nil; time.Sleep(sampleEvery) {
 		for _, hub := range d.relays[:hubs] {
 			if metrics, err := admin.Metrics(ctx, hub.URL("admin")); err == nil && metrics["freshet_feeds_pulled"] == 1 {
-				return strings.TrimPrefix(hub.URL("public"), "https://"), hub.Signal(signal)
+				return addressOf(hub), hub.Signal(signal)
 			}
 		}
 	}
