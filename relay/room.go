@@ -37,9 +37,8 @@ func roomAt(bytesEach int64) (connections int, scarce string) {
 const memoryPerHandshake = 512 << 10
 
 // defaultHandshakes follows the memory, since a handshake needs no CPU while it waits for its client.
-// It leaves most connections to viewers.
 func defaultHandshakes(cores float64, connections int, memory int64) int {
-	fit := min(memory/memoryPerHandshake, int64(connections/4))
+	fit := min(memory/memoryPerHandshake, int64(connections))
 	return max(int(fit), handshakesOfCores(cores, connections))
 }
 

@@ -31,7 +31,7 @@ func TestDefaultHandshakesFollowMemory(t *testing.T) {
 	for _, c := range []struct {
 		memory            int64
 		connections, want int
-	}{{2 << 30, 1e6, 4096}, {8 << 30, 150000, 16384}, {24 << 30, 20000, 5000}, {math.MaxInt64, 10000, 2500}} {
+	}{{2 << 30, 1e6, 4096}, {8 << 30, 150000, 16384}, {24 << 30, 20000, 20000}, {math.MaxInt64, 10000, 10000}} {
 		if got := defaultHandshakes(1, c.connections, c.memory); got != c.want {
 			t.Errorf("%d bytes, %d connections: %d handshakes, want %d", c.memory, c.connections, got, c.want)
 		}

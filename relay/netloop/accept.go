@@ -92,14 +92,15 @@ func (l *listener) admit(nc net.Conn) {
 	e.counters.accepted.Add(1)
 	c := newConn(e, l.net.Addr(), nc)
 	err := e.places.add(c)
-	if err == clients.ErrFull && e.gate.GiveWay() {
+	wasFull := err == clients.ErrFull
+	if wasFull && e.gate.GiveWay() {
 		e.places.lacksDescriptors.Store(!e.spares.refill())
 		err = e.places.add(c)
 	}
 	switch {
 	case err == nil:
 		l.arrive(c)
-	case err == clients.ErrShare:
+	case !wasFull:
 		e.counters.refused[refusedAddress].Add(1)
 		l.refuse(nc, addressDetail)
 	case e.places.enterReserve(c):

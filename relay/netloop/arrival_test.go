@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"freshet/relay/clients"
+	"freshet/relay/internal/reserve"
 	"freshet/relay/push"
 )
 
@@ -68,6 +69,7 @@ type stalledSite struct {
 	*Engine
 	t            testing.TB
 	address      string
+	listener     *listener
 	hello        []byte
 	keyExchanges atomic.Int32
 	resume       func()
@@ -90,6 +92,7 @@ func serveStalled(t testing.TB, e *Engine) *stalledSite {
 		s.keyExchanges.Add(1)
 		return &testTLS().Certificates[0], nil
 	}}}
+	s.listener = l
 	var running sync.WaitGroup
 	running.Go(l.run)
 	running.Go(func() { e.watcher.run(t.Context()) })
@@ -221,3 +224,25 @@ func BenchmarkWaiter(b *testing.B) {
 		b.ReportMetric((inUse()-before)/waiters, "B/waiter")
 	}
 }
+
+// A publisher may share its address with viewers, so it needs the reserve even if a waiter gives way.
+func TestAddressAtItsShareEntersTheReserveOfAFullEngine(t *testing.T) {
+	e := &Engine{Options: push.Options{Places: clients.NewQuota(2, 0.5), Reserve: &reserve.Reserve{Descriptors: 10}}}
+	s := serveStalled(t, e)
+	s.connect(s.hello)
+	s.wantWaiting(1)
+	if _, err := e.Places.Take(clients.AddrOf(pipeEnd{}.RemoteAddr())); err != nil {
+		t.Fatal(err)
+	}
+	socket, _ := net.Pipe()
+	defer socket.Close()
+	s.listener.admit(addressedConn{socket})
+	if n := e.Stats().Refused.Address; n != 0 {
+		t.Errorf("%d were refused for their address", n)
+	}
+}
+
+// An addressedConn comes from the address of a pipeEnd.
+type addressedConn struct{ net.Conn }
+
+func (addressedConn) RemoteAddr() net.Addr { return pipeEnd{}.RemoteAddr() }

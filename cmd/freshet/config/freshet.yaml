@@ -95,8 +95,8 @@ limits:                       # errors name the exceeded limit
   connections: 0              # TCP and QUIC connections; 0: the open-file limit (ulimit -n), but at
                               # most one per 128KiB of memory
   handshakes: 0               # TLS handshakes in progress; more wait, and displace those older than
-                              # 5s. 0: one per 512KiB of memory, or 512 per core beyond the first if that
-                              # is more; at most a quarter of connections, and at least 512
+                              # 5s. 0: one per 512KiB of memory, up to connections; at least 512, and
+                              # 512 per core beyond the first up to a quarter of connections
   streams_per_connection: 1000 # on HTTP/2 and HTTP/3; at most 128 on HTTP/3, except for listen.proxies
   subscribers: 1000000        # open streams, counted once per topic
   topics: 100000              # topics with events. A new topic evicts an ended one, else the least

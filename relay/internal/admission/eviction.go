@@ -34,9 +34,9 @@ func (q *Queue) TryArrive(t *Ticket, address netip.Prefix, now time.Duration) bo
 }
 
 // GiveWay dismisses a connection for a newcomer at the limit on connections, and reports whether
-// there was one: an overdue silent one, or else the oldest waiter.
+// there was one: an overdue silent one, or else the oldest waiter, or else an overdue handshake.
 func (q *Queue) GiveWay(now time.Duration) bool {
-	t := cmp.Or(q.overdueSilent(now), q.waiting.first())
+	t := cmp.Or(q.overdueSilent(now), q.waiting.first(), q.overdueHandshake(now))
 	if t == nil {
 		return false
 	}

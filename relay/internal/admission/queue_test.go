@@ -235,8 +235,7 @@ func TestGiveWay(t *testing.T) {
 	s.wantStarts(shaking)
 	older, newer, silent := s.greet(host(2)), s.greet(host(3)), s.connect(host(4))
 	s.now += time.Second
-	s.connect(host(5))
-	s.greet(host(9))
+	fresh, publisher := s.connect(host(5)), s.greet(host(9))
 	for i, want := range []*puppet{silent, older, newer} {
 		if !s.GiveWay(s.now) || !slices.Equal(s.TakeDecisions(), []Decision{{want, Displaced}}) {
 			t.Fatalf("step %d displaced another one, or none", i)
@@ -244,6 +243,12 @@ func TestGiveWay(t *testing.T) {
 	}
 	if s.GiveWay(s.now) {
 		t.Error("a handshake, a new connection or a publisher gave way")
+	}
+	s.Leave(&fresh.Ticket)
+	s.Leave(&publisher.Ticket)
+	s.now += 4 * time.Second
+	if !s.GiveWay(s.now) || shaking.stage != Outside {
+		t.Error("a half-open connection keeps a full relay's place after five seconds")
 	}
 }
 
