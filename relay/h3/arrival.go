@@ -40,10 +40,14 @@ func (a *arrival) Dismiss(why admission.Verdict) {
 	a.cancel()
 }
 
+func (s *Server) gateLimits(handshakes int, share float64) admission.Limits {
+	return admission.Limits{Handshakes: handshakes, AddressShare: share, QuotaBase: s.Policy.Handshakes(handshakes)}
+}
+
 // isDoubtful reports whether there are so many handshakes that clients must prove their address first
 // (stateless retry, RFC 9000 8.1.2).
 func (s *Server) isDoubtful() bool {
-	threshold := max(1, s.Policy.Handshakes(s.gate.Limits().Handshakes)/4)
+	threshold := max(1, s.gate.Limits().QuotaBase/4)
 	if s.gate.Counts().All < threshold {
 		return false
 	}

@@ -78,7 +78,7 @@ func (s *Server) setup() {
 		s.gate = gate.New(
 			// A client gives up a handshake that is silent for about as long as we do, and does not say so.
 			admission.Config{Silence: 2 * s.Handshake, Wait: s.Handshake * 4 / 5, Known: s.Reserve.Addresses()},
-			admission.Limits{Handshakes: s.Handshakes, AddressShare: s.AddressShare},
+			s.gateLimits(s.Handshakes, s.AddressShare),
 		)
 		s.requests = clients.NewQueue(s.Requests, s.WaitingBytes, s.AddressShare) // a handler may wait for its client as long as Stall
 		for i := range s.Loops {
@@ -169,7 +169,7 @@ func (s *Server) SetAddressShare(share float64) {
 // SetHandshakes changes Options.Handshakes, and the share of them that one client may have.
 func (s *Server) SetHandshakes(most int, share float64) {
 	s.setup()
-	s.gate.SetLimits(admission.Limits{Handshakes: most, AddressShare: share})
+	s.gate.SetLimits(s.gateLimits(most, share))
 }
 
 // Leave refuses new connections (CONNECTION_REFUSED), and sends GOAWAY on the others (RFC 9114 5.2), so that clients open nothing new.

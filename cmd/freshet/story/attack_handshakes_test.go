@@ -13,7 +13,12 @@ import (
 
 // Connections that say nothing, from many addresses, as many as can be opened.
 func TestAttackSilentConnections(t *testing.T) {
-	relay := startAttacked(t, "limits.handshakes=64", "limits.connections=400")
+	attackSilently(t, startAttacked(t, "limits.handshakes=64", "limits.connections=400"))
+}
+
+func TestAttackSilentConnectionsAtDefaultLimits(t *testing.T) { attackSilently(t, startAttacked(t)) }
+
+func attackSilently(t *testing.T, relay *attacked) {
 	stranger := strangers(t)
 	withstand(t, 16<<20, func(ctx context.Context) {
 		var open []net.Conn
@@ -33,9 +38,13 @@ func TestAttackSilentConnections(t *testing.T) {
 }
 
 // QUIC handshakes that are begun and never ended, from one address, many more than there may be.
-func TestAttackHalfOpenQUIC(t *testing.T) {
+func TestAttackHalfOpenQUIC(t *testing.T) { attackHalfOpen(t, "limits.handshakes=64") }
+
+func TestAttackHalfOpenQUICAtDefaultLimits(t *testing.T) { attackHalfOpen(t) }
+
+func attackHalfOpen(t *testing.T, settings ...string) {
 	t.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "true") // of a deafSocket it cannot know
-	relay := startAttacked(t, "limits.handshakes=64")
+	relay := startAttacked(t, settings...)
 	stranger := strangers(t)
 	withstand(t, 32<<20, func(ctx context.Context) {
 		to, err := net.ResolveUDPAddr("udp", relay.public)

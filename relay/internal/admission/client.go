@@ -2,6 +2,10 @@ package admission
 
 import "net/netip"
 
+// crowdedBase times Limits.AddressShare is how many silent connections or waiters make an address
+// crowded. Even with an RSA key, so many key exchanges take less than shortWait.
+const crowdedBase = 512
+
 // A client is an address that has tickets. Those of proxies and of unverified addresses share the
 // client with the zero address, which has no quota and no rank.
 type client struct {
@@ -50,7 +54,7 @@ func (q *Queue) hasShare(c *client, has, total int) bool {
 	return isLimited && has >= max(1, int(share*float64(total)))
 }
 
-func (q *Queue) isAtQuota(c *client) bool { return q.hasShare(c, c.shaking.len, q.limits.Handshakes) }
+func (q *Queue) isAtQuota(c *client) bool { return q.hasShare(c, c.shaking.len, q.limits.quotaBase()) }
 
 // regroup puts c into the right lists, after a change of its tickets or of the limits.
 func (q *Queue) regroup(c *client) {

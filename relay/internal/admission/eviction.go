@@ -12,12 +12,16 @@ const (
 	handshakeGrace = 5 * time.Second
 )
 
+// surplusSilence replaces Config.Silence for an address with many silent connections. It is more than
+// silentGrace, because there may be many people with slow networks behind one address.
+const surplusSilence = 3 * time.Second
+
 // TryArrive is Arrive for a connection that takes a handshake's memory in every stage. It reports
 // whether there was room, or somebody to evict.
 func (q *Queue) TryArrive(t *Ticket, address netip.Prefix, now time.Duration) bool {
 	var evicted *Ticket
 	switch c := q.clients[address]; {
-	case c != nil && q.hasShare(c, c.tickets, q.limits.Handshakes):
+	case c != nil && q.hasShare(c, c.tickets, q.limits.quotaBase()):
 		evicted = cmp.Or(oldest(&c.silent, silentGrace, now), oldest(&c.shaking, handshakeGrace, now))
 	case q.Counts().All >= q.limits.Handshakes:
 		evicted = cmp.Or(q.overdueSilent(now), q.overdueHandshake(now), oldest(&q.waiting, shortWait, now))
@@ -62,7 +66,7 @@ func (q *Queue) Close(now time.Duration) {
 // expire applies the timeouts. The engines time the handshakes themselves.
 func (q *Queue) expire(now time.Duration) {
 	q.dismissOlder(&q.silent, q.config.Silence, now, SilentTooLong)
-	q.dismissOlder(&q.surplus, q.config.Silence, now, SilentTooLong)
+	q.dismissOlder(&q.surplus, min(q.config.Silence, surplusSilence), now, SilentTooLong)
 	q.dismissOlder(&q.waiting, q.config.Wait, now, WaitedTooLong)
 	if q.draining {
 		q.dismissOlder(&q.waiting, shortWait, now, Drained)

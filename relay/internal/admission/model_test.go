@@ -210,7 +210,7 @@ func TestAdmissionNeverStalls(t *testing.T) {
 			cores:           oneOf("cores", 1, 2, 8),
 			keyExchange:     time.Duration(oneOf("key exchange", 400, 2400, 10_000)) * time.Microsecond,
 			deliveries:      millis("deliveries", 0, 10, 40),
-			limits:          Limits{oneOf("handshakes", 512, 4096), 1 / float64(oneOf("shares", 1, 10))},
+			limits:          Limits{Handshakes: oneOf("handshakes", 512, 4096), AddressShare: 1 / float64(oneOf("shares", 1, 10))},
 		})
 	})
 }
@@ -222,6 +222,6 @@ func TestAMillionViewersGetIn(t *testing.T) {
 	play(t, scenario{
 		viewers: 1_000_000, addresses: 200_000, ramp: 20 * time.Second, patience: 10 * time.Second, silentPerSecond: 1000,
 		slowPercent: 30, near: 50 * time.Millisecond, far: 1200 * time.Millisecond,
-		cores: 4, keyExchange: 600 * time.Microsecond, limits: Limits{16384, 0.1},
+		cores: 4, keyExchange: 600 * time.Microsecond, limits: Limits{Handshakes: 16384, AddressShare: 0.1},
 	})
 }

@@ -5,9 +5,6 @@ import "time"
 const (
 	// shortWait is how long the oldest waiter may have waited before the newest goes first.
 	shortWait = time.Second
-	// sharedWaiters times Limits.AddressShare is how many waiters an address may have in the shared
-	// line. Even with an RSA key, those take less than shortWait.
-	sharedWaiters = 512
 	// recurringEvery is how often it is the turn of mirrors and health checks while others wait.
 	recurringEvery = 10
 )
@@ -40,7 +37,7 @@ func (o *order) hasWaiters() bool {
 func (q *Queue) joinLine(t *Ticket) {
 	c := t.client
 	c.rank = q.config.Known.RankOf(c.address)
-	isCrowded := c.line.len > 0 || q.isAtQuota(c) || q.hasShare(c, c.waiters(), sharedWaiters)
+	isCrowded := c.line.len > 0 || q.isAtQuota(c) || q.hasShare(c, c.waiters(), crowdedBase)
 	if c.rank > Unknown || isCrowded {
 		c.line.pushBack(&t.inLine)
 	} else {

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 )
@@ -15,8 +16,11 @@ type Config struct {
 // Limits are the settings that a reload can change.
 type Limits struct {
 	Handshakes   int
-	AddressShare float64 // the part of Handshakes that one address may have, above 0 and up to 1
+	AddressShare float64 // the part of QuotaBase that one address may have, above 0 and up to 1
+	QuotaBase    int     // 0 = Handshakes
 }
+
+func (l Limits) quotaBase() int { return cmp.Or(l.QuotaBase, l.Handshakes) }
 
 // A Queue holds an engine's connections until their handshakes end. Times are durations on any
 // monotonic clock.
@@ -26,7 +30,7 @@ type Queue struct {
 	draining bool
 
 	silent  list[Ticket]
-	surplus list[Ticket] // silent beyond their address's quota; they push out nobody else
+	surplus list[Ticket] // silent, of an address that is crowded or at its quota; they push out nobody else
 	waiting list[Ticket]
 	shaking list[Ticket]
 
@@ -60,7 +64,7 @@ func (q *Queue) Arrive(t *Ticket, address netip.Prefix, now time.Duration) {
 	t.stage, t.since = Silent, now
 	q.attach(t, address)
 	c := t.client
-	if q.hasShare(c, c.silent.len+c.shaking.len, q.limits.Handshakes) {
+	if q.hasShare(c, c.silent.len, crowdedBase) || q.hasShare(c, c.silent.len+c.shaking.len, q.limits.quotaBase()) {
 		q.surplus.pushBack(&t.inStage)
 	} else {
 		q.silent.pushBack(&t.inStage)

@@ -30,7 +30,7 @@ type script struct {
 
 func newScript(t *testing.T, handshakes int, share float64) *script {
 	s := &script{t: t}
-	s.Queue = New(Config{Silence: 10 * time.Second, Wait: 30 * time.Second, Known: &s.known}, Limits{handshakes, share})
+	s.Queue = New(Config{Silence: 10 * time.Second, Wait: 30 * time.Second, Known: &s.known}, Limits{Handshakes: handshakes, AddressShare: share})
 	s.budget.keyExchange = time.Second
 	return s
 }
@@ -161,7 +161,7 @@ func TestSetAddressShare(t *testing.T) {
 	s := newScript(t, 10, 0.1)
 	crowd := s.greetMany(host(1), 4)
 	s.wantStarts(crowd[0], nil)
-	s.SetLimits(Limits{10, 0.2})
+	s.SetLimits(Limits{Handshakes: 10, AddressShare: 0.2})
 	s.wantStarts(crowd[1], nil)
 }
 
@@ -226,6 +226,18 @@ func TestSilentAddressEvictsNobodyElse(t *testing.T) {
 	}
 	s.wantStarts(nil)
 	s.wantKept(slow)
+}
+
+func TestSilentAddressGainsNothingFromAHighLimit(t *testing.T) {
+	s := newScript(t, 20_000, 0.1)
+	for range 1000 {
+		s.connect(host(1))
+	}
+	s.now += 3 * time.Second
+	s.wantStarts(nil)
+	if n := s.Counts().All; n != 51 {
+		t.Errorf("%d are left, want 51", n)
+	}
 }
 
 func TestGiveWay(t *testing.T) {

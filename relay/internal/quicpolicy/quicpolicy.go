@@ -93,8 +93,8 @@ func take(quota *clients.Quota, client netip.Addr) (release func(), ok bool) {
 // SetHandshakes changes the result of Handshakes; 0 = the limit itself.
 func (p *Policy) SetHandshakes(n int) { p.handshakes.Store(int64(n)) }
 
-// Handshakes returns the number from which the threshold for Retry and the acceptors follow. It can be
-// less than the limit on handshakes, since forged packets must not get all of that.
+// Handshakes returns the number from which the threshold for Retry, the acceptors and an address's quota
+// follow. It can be less than the limit on handshakes: a half-open QUIC connection takes 80 KiB.
 func (p *Policy) Handshakes(limit int) int { return cmp.Or(int(p.handshakes.Load()), limit) }
 
 // IdleTimeout returns after how long without a packet either side gives a connection up. That is how
