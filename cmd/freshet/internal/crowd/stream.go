@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
@@ -109,7 +108,7 @@ func (s *stream) request(ctx context.Context, transport http.RoundTripper) (io.R
 		return nil, err
 	}
 	if response.Header.Get("Content-Encoding") == "gzip" {
-		return gzip.NewReader(bufio.NewReaderSize(response.Body, 256)) // it would take 4 KiB
+		return newGunzipper(response.Body)
 	}
 	return response.Body, nil
 }
