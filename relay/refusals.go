@@ -10,11 +10,15 @@ import (
 // refusalsEvery is the shortest time between two log lines about refusals. An attacker can cause any number of them.
 const refusalsEvery = time.Minute
 
+// usualAbandoned is how many clients may leave the queue of arrivals between two checks without a warning.
+const usualAbandoned = 10
+
 // logRefusals logs how often limits were reached, until ctx ends.
 func (r *Relay) logRefusals(ctx context.Context) {
 	tick := time.NewTicker(refusalsEvery / 6) // so that the first refusals are logged soon
 	defer tick.Stop()
 	var logged map[limit]uint64
+	var loggedAbandoned uint64
 	var at time.Time
 	for {
 		select {
@@ -33,6 +37,12 @@ func (r *Relay) logRefusals(ctx context.Context) {
 				r.config.Log.Warn("clients were refused because limits were reached", times...)
 				logged, at = counts, now
 			}
+			waiting, abandoned := r.countArrivals()
+			if n := abandoned - loggedAbandoned; n > usualAbandoned {
+				r.config.Log.Warn("clients gave up while they waited for a handshake", "clients", n, "waiting", waiting)
+				at = now
+			}
+			loggedAbandoned = abandoned
 		case <-ctx.Done():
 			return
 		}

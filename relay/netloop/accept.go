@@ -91,6 +91,7 @@ func (l *listener) admit(nc net.Conn) {
 	e := l.engine
 	e.counters.accepted.Add(1)
 	c := newConn(e, l.net.Addr(), nc)
+	a := newArrival(c, l)
 	err := e.places.add(c)
 	wasFull := err == clients.ErrFull
 	if wasFull && e.gate.GiveWay() {
@@ -99,12 +100,12 @@ func (l *listener) admit(nc net.Conn) {
 	}
 	switch {
 	case err == nil:
-		l.arrive(c)
+		a.begin()
 	case !wasFull:
 		e.counters.refused[refusedAddress].Add(1)
 		l.refuse(nc, addressDetail)
-	case e.places.enterReserve(c):
-		e.workers.run(&e.arrivals, func() { c.setUpGuest(l) })
+	case e.places.enterReserve(c, a.evictGuest):
+		a.begin()
 	default:
 		e.counters.refused[refusedFull].Add(1)
 		l.refuse(nc, e.places.fullDetail())

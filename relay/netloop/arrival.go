@@ -7,6 +7,7 @@ import (
 
 	"freshet/relay/clients"
 	"freshet/relay/internal/admission"
+	"freshet/relay/internal/gate"
 )
 
 // longestWait is how long a client may wait for its key exchange. Chromium waits as long, and does
@@ -30,12 +31,24 @@ type arrival struct {
 	hasGreeted    bool // the ClientHello or the first line is complete
 }
 
-// arrive puts a connection that has a place into the gate.
-func (l *listener) arrive(c *conn) {
-	e := l.engine
-	a := &arrival{conn: c, listener: l, socket: c.net, mayHaveHeader: e.Proxies.Has(clients.AddrOf(c.remote))}
+func newArrival(c *conn, l *listener) *arrival {
+	a := &arrival{conn: c, listener: l, socket: c.net, mayHaveHeader: c.engine.Proxies.Has(clients.AddrOf(c.remote))}
 	a.ticket.Conn = a
-	e.gate.Arrive(&a.ticket, e.places.client(c))
+	return a
+}
+
+// gate returns the gate that c goes through. Guests have their own, since they have no place to give to a newcomer.
+func (c *conn) gate() *gate.Gate {
+	if c.guest != nil {
+		return c.engine.guestGate
+	}
+	return c.engine.gate
+}
+
+// begin puts a connection that has a place into its gate.
+func (a *arrival) begin() {
+	c, e := a.conn, a.conn.engine
+	c.gate().Arrive(&a.ticket, e.places.client(c))
 	if !e.watcher.add(a) {
 		a.watchInGoroutine()
 	}
@@ -51,14 +64,13 @@ func (a *arrival) received(sent []byte) {
 		return
 	}
 	sent = sent[a.headerBytes:]
-	gate := a.conn.engine.gate
 	switch isSecure := a.listener.secure != nil; {
 	case !isSecure && hasFirstLine(sent):
 		a.hasGreeted = true
 		a.leaveFor(a.servePlain)
 	case isLong || isSecure && hasClientHello(sent):
 		a.hasGreeted = true
-		gate.Hello(&a.ticket)
+		a.conn.gate().Hello(&a.ticket)
 	}
 }
 
@@ -81,20 +93,31 @@ func (a *arrival) identify(sent []byte) bool {
 		a.leaveFor(a.refuse)
 		return false
 	}
-	e.gate.Identify(&a.ticket, e.places.client(c))
+	c.gate().Identify(&a.ticket, e.places.client(c))
 	return true
 }
 
 // ended is called when the client has closed its side, or the connection has failed.
 func (a *arrival) ended() {
-	e := a.conn.engine
-	switch e.gate.Abandon(&a.ticket) {
-	case admission.Waiting:
-		e.counters.abandoned.Add(1)
-		a.close()
-	case admission.Silent:
+	was := a.abandon(a.conn.gate())
+	if was == admission.Waiting && a.conn.guest == nil { // a guest counts as refused
+		a.conn.engine.counters.abandoned.Add(1)
+	}
+}
+
+// evictGuest is called under the reserve's lock. The watcher does not report a socket that is closed here.
+func (a *arrival) evictGuest() {
+	_ = a.socket.Close()
+	go a.abandon(a.conn.engine.guestGate)
+}
+
+// abandon closes the connection unless its handshake has begun, and returns the stage that it was in.
+func (a *arrival) abandon(g *gate.Gate) admission.Stage {
+	was := g.Abandon(&a.ticket)
+	if was == admission.Silent || was == admission.Waiting {
 		a.close()
 	}
+	return was
 }
 
 // Dismiss implements admission.Conn. A handshake in progress fails at its next read or write.
@@ -124,7 +147,7 @@ func (a *arrival) Start() { a.continueWith(a.shakeHands) }
 
 // leaveFor takes a connection that needs no key exchange out of the gate, unless it was dismissed.
 func (a *arrival) leaveFor(next func()) {
-	if a.conn.engine.gate.Leave(&a.ticket) != admission.Outside {
+	if a.conn.gate().Leave(&a.ticket) != admission.Outside {
 		a.continueWith(next)
 	}
 }
@@ -144,7 +167,7 @@ func (a *arrival) continueWith(next func()) {
 func (a *arrival) shakeHands() {
 	c := a.conn
 	multiplexed, err := c.negotiate(a.listener.secure)
-	wasDismissed := c.engine.gate.Leave(&a.ticket) == admission.Outside
+	wasDismissed := c.gate().Leave(&a.ticket) == admission.Outside
 	if !wasDismissed {
 		c.connect(multiplexed, err)
 	}
@@ -153,6 +176,10 @@ func (a *arrival) shakeHands() {
 func (a *arrival) servePlain() { a.conn.connect(a.conn.negotiate(nil)) }
 
 func (a *arrival) refuse() {
+	if c := a.conn; c.guest != nil { // it is counted when it is closed
+		a.listener.refuse(c, c.engine.places.fullDetail())
+		return
+	}
 	a.conn.engine.counters.refused[refusedAddress].Add(1)
 	a.listener.refuse(a.conn, addressDetail)
 }

@@ -102,6 +102,7 @@ func serveStalled(t testing.TB, e *Engine) *stalledSite {
 		l.close()
 		running.Wait()
 		e.gate.Close()
+		e.guestGate.Close()
 		e.arrivals.Wait()
 		e.spares.close()
 	})
@@ -140,7 +141,10 @@ func TestWaiterThatLeavesCostsNoKeyExchange(t *testing.T) {
 		leaves, stays := s.connect(s.hello), s.connect(s.hello)
 		s.wantWaiting(2)
 		leaves.Close()
-		wait(t, "its place to be free", func() bool { return e.Places.Taken() == 1 })
+		wait(t, "its place to be free", func() bool {
+			_, abandoned := e.Arrivals()
+			return e.Places.Taken() == 1 && abandoned > 0
+		})
 		s.resume()
 		wantServerHello(t, stays)
 		if waiting, abandoned := e.Arrivals(); waiting != 0 || abandoned != 1 || s.keyExchanges.Load() != 1 {
@@ -248,3 +252,15 @@ func TestAddressAtItsShareEntersTheReserveOfAFullEngine(t *testing.T) {
 type addressedConn struct{ net.Conn }
 
 func (addressedConn) RemoteAddr() net.Addr { return pipeEnd{}.RemoteAddr() }
+
+// Otherwise the key exchanges of refused viewers would keep a full relay's publishers waiting.
+func TestGuestsTakeTurnsToo(t *testing.T) {
+	withEachWatch(t, func(t *testing.T, e *Engine) {
+		e.Reserve = &reserve.Reserve{}
+		s := serveStalled(t, e)
+		if n, _ := s.connect(s.hello).Read(make([]byte, 1)); n > 0 || s.keyExchanges.Load() > 0 {
+			t.Error("a guest got a key exchange without a turn")
+		}
+		wait(t, "the expired guest to be gone", func() bool { return e.places.count()+e.guestGate.Counts().All == 0 })
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"slices"
@@ -60,6 +61,7 @@ type Engine struct {
 
 	places    places
 	gate      *gate.Gate
+	guestGate *gate.Gate
 	watcher   watcher
 	untaken   *clients.Quota
 	counters  counters
@@ -94,10 +96,9 @@ func (e *Engine) setup() {
 		e.untaken = clients.NewQuota(e.Untaken, e.AddressShare)
 		e.requests = clients.NewQueue(e.Requests, e.WaitingBytes, e.AddressShare) // a handler may wait for its client as long as Stall
 		e.places = places{proxies: e.Proxies, quota: e.Places, reserve: e.Reserve}
-		e.gate = gate.New(
-			admission.Config{Silence: e.Handshake, Wait: longestWait, Known: e.Reserve.Addresses()},
-			admission.Limits{Handshakes: e.Handshakes, AddressShare: e.AddressShare},
-		)
+		queue := admission.Config{Silence: e.Handshake, Wait: longestWait, Known: e.Reserve.Addresses()}
+		e.gate = gate.New(queue, admission.Limits{Handshakes: e.Handshakes, AddressShare: e.AddressShare})
+		e.guestGate = gate.New(queue, admission.Limits{Handshakes: math.MaxInt, AddressShare: 1}) // the reserve bounds them
 		e.requestBase, e.cancelBase = context.WithCancelCause(context.Background())
 		e.lastAnswers = cmp.Or(e.lastAnswers, 100*time.Millisecond)
 		e.keepAlive, e.endKeeping = context.WithCancel(context.Background())
@@ -209,6 +210,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	untilDrained, stopAdmitting := context.WithCancel(context.Background())
 	var admitting sync.WaitGroup
 	admitting.Go(func() { e.gate.Run(untilDrained) })
+	admitting.Go(func() { e.guestGate.Run(untilDrained) })
 	admitting.Go(func() { e.watcher.run(untilDrained) })
 
 	e.mu.Lock()
@@ -277,6 +279,7 @@ func (e *Engine) drain() {
 	case <-e.places.empty():
 	case <-deadline.Done():
 		e.gate.Close()
+		e.guestGate.Close()
 	}
 	e.cancelBase(push.ErrShutdown)
 	select {

@@ -55,9 +55,7 @@ func (c *conn) negotiate(secure *tls.Config) (h2 bool, err error) {
 	if secure == nil {
 		return c.sniff()
 	}
-	if c.guest == nil { // a guest's ClientHello may still be on its way
-		c.computingSince = time.Since(e.start)
-	}
+	c.computingSince = time.Since(e.start)
 	c.secure = tls.Server(c, secure)
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	defer cancel()
@@ -70,7 +68,7 @@ func (c *conn) negotiate(secure *tls.Config) (h2 bool, err error) {
 // endComputing is called before each blocking write. The first one follows the key exchange.
 func (c *conn) endComputing() {
 	if c.computingSince != 0 {
-		c.engine.gate.Computed(time.Since(c.engine.start) - c.computingSince)
+		c.gate().Computed(time.Since(c.engine.start) - c.computingSince)
 		c.computingSince = 0
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"freshet/relay/clients"
+	"freshet/relay/internal/clientnet"
 	"freshet/relay/internal/reserve"
 )
 
@@ -63,6 +64,9 @@ func (p *places) identify(c *conn, client net.Addr) bool {
 		return false
 	}
 	c.remote = client
+	if c.guest != nil {
+		return c.guest.Identify(clientnet.Of(p.client(c)))
+	}
 	place, err := p.quota.Move(c.holder, p.client(c))
 	c.holder = place
 	return err == nil

@@ -48,14 +48,13 @@ func (p *places) takePlace(c *conn) error {
 	return err
 }
 
-// enterReserve admits c although the engine is full, and reports whether it did. The reserve bounds
-// its handshakes by itself.
-func (p *places) enterReserve(c *conn) bool {
+// enterReserve admits c although the engine is full, and reports whether it did. evict must not block,
+// and is called if c loses its place.
+func (p *places) enterReserve(c *conn, evict func()) bool {
 	if p.reserve == nil {
 		return false
 	}
-	socket := c.net
-	c.guest = p.reserve.Enter(clientnet.Of(p.client(c)), func() { _ = socket.Close() })
+	c.guest = p.reserve.Enter(clientnet.Of(p.client(c)), evict)
 	if c.guest == nil {
 		return false
 	}
@@ -63,33 +62,6 @@ func (p *places) enterReserve(c *conn) bool {
 	defer p.mu.Unlock()
 	p.open++
 	p.guests++
-	return true
-}
-
-// setUpGuest does a guest's handshake, which the reserve limits in time. It blocks.
-func (c *conn) setUpGuest(l *listener) {
-	if c.engine.Proxies.Has(clients.AddrOf(c.remote)) && !c.identifyGuest(l) {
-		return
-	}
-	c.connect(c.negotiate(l.secure))
-}
-
-// identifyGuest reads for which client a proxy has opened the connection, and reports whether it may stay.
-func (c *conn) identifyGuest(l *listener) bool {
-	client, rest, err := clients.ReadHeader(c.net)
-	if err != nil {
-		c.fail(err)
-		return false
-	}
-	c.prefix = rest
-	if client == nil {
-		return true
-	}
-	c.remote = client
-	if !c.guest.Identify(clientnet.Of(c.engine.places.client(c))) {
-		l.refuse(c, c.engine.places.fullDetail()) // it is counted when it is closed
-		return false
-	}
 	return true
 }
 

@@ -17,7 +17,7 @@ func TestReserveBeginsAtTheLimitOfOpenFiles(t *testing.T) {
 	a := &e.places
 	first, second := newConn(e, nil, pipeEnd{}), newConn(e, nil, pipeEnd{})
 	_ = a.add(first)
-	if err := a.add(second); err != clients.ErrFull || !a.enterReserve(second) || first.guest != nil || second.guest == nil || a.promote(second) {
+	if err := a.add(second); err != clients.ErrFull || !a.enterReserve(second, func() {}) || first.guest != nil || second.guest == nil || a.promote(second) {
 		t.Fatalf("the second connection: %v, in the reserve: %v", err, second.guest != nil)
 	}
 	if got := a.fullDetail(); got != filesDetail {

@@ -211,6 +211,9 @@ func (r *run) showProgress(ctx context.Context) {
 		case <-ticker.C:
 		}
 		s, f := r.survey(time.Now()), r.ledger.faults()
+		if ctx.Err() != nil {
+			return // the viewers may have been dismissed during the survey
+		}
 		if r.Surveyed != nil {
 			r.Surveyed(s)
 		}
