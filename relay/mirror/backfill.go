@@ -14,15 +14,59 @@ import (
 // replica has got meanwhile, and replaces its ring.
 //
 // A replica has at most one such stream, so Config.MaxPulls bounds their number, and limits.memory what
-// they have read. A lower limit would make first viewers queue for round trips.
+// they have read. A lower limit would make first viewers queue for round trips. But on a narrow path all
+// would end together, and late. So a fetch that proves slow, or runs out of memory, needs one of a few slots.
 
-var errNoOlder = errors.New("the upstream's copy does not continue in the mirror's log")
+const (
+	slowBackfill     = 2 * time.Second // from the response's header
+	maxSlowBackfills = 16
+)
+
+var (
+	errNoOlder = errors.New("the upstream's copy does not continue in the mirror's log")
+	errNoSlot  = errors.New("other topics are fetching their older events")
+)
 
 // A backfill is the older events that a replica waits for.
 type backfill struct {
 	ring   *ringbuf.Ring  // that lacks them
 	base   ringbuf.Cursor // where it began
 	cancel context.CancelFunc
+
+	hasSlot bool // of Mirror.backfills; owned by the backfill's goroutine
+}
+
+// trySlot reports whether b has a slot, or gets one at once.
+func (m *Mirror) trySlot(b *backfill) bool {
+	if !b.hasSlot {
+		select {
+		case m.backfills <- struct{}{}:
+			b.hasSlot = true
+		default:
+		}
+	}
+	return b.hasSlot
+}
+
+// fetchInTurn is fetchOlder, and repeats it with a slot if it needs one.
+func (r *replica) fetchInTurn(ctx context.Context, b *backfill) error {
+	slots := r.mirror.backfills
+	defer func() {
+		if b.hasSlot {
+			b.hasSlot = false
+			<-slots
+		}
+	}()
+	if err := r.fetchOlder(ctx, b); err != errNoSlot {
+		return err
+	}
+	select {
+	case slots <- struct{}{}:
+		b.hasSlot = true
+		return r.fetchOlder(ctx, b)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // beginBackfill precedes the installation of a copy that lacks older events. The replica is locked.
@@ -33,7 +77,7 @@ func (r *replica) beginBackfill(ring *ringbuf.Ring) {
 	r.mirror.topics.LogLacksOlder(r.log)
 	r.mirror.background.Go(func() {
 		for failures := 1; ctx.Err() == nil; failures++ {
-			if r.fetchOlder(ctx, b) != nil {
+			if r.fetchInTurn(ctx, b) != nil {
 				r.mirror.backOff(ctx, failures)
 			}
 		}
@@ -59,10 +103,13 @@ func (r *replica) fetchOlder(ctx context.Context, b *backfill) error {
 	m := r.mirror
 	var c topicCopy
 	defer func() { m.loading.Add(-c.reserved) }()
-	err := r.readSecondCopy(ctx, &c)
-	if err == errNoMemory { // they would be evicted anyway
+	err := r.readSecondCopy(ctx, b, &c)
+	switch {
+	case err == errNoMemory && c.reserved > m.limit.Load()/2: // they would be evicted anyway
 		c.ring = nil
-	} else if err != nil {
+	case err == errNoMemory && !b.hasSlot:
+		return errNoSlot
+	case err != nil:
 		return err
 	}
 	for deadline := time.After(responseTimeout); ; {
@@ -93,7 +140,7 @@ func (r *replica) fetchOlder(ctx context.Context, b *backfill) error {
 }
 
 // readSecondCopy reads a whole copy from the upstream that the replica follows.
-func (r *replica) readSecondCopy(ctx context.Context, c *topicCopy) (err error) {
+func (r *replica) readSecondCopy(ctx context.Context, b *backfill, c *topicCopy) (err error) {
 	p := pull{replica: r}
 	req := request{topic: r.name, token: r.mirror.tokenFor(r.name)}
 	r.update(func() { p.from, req.backlog = r.upstream, r.backlog() })
@@ -104,7 +151,10 @@ func (r *replica) readSecondCopy(ctx context.Context, c *topicCopy) (err error) 
 		return err
 	}
 	defer p.stream.close()
-	for c.ring == nil && err == nil {
+	for began := time.Now(); c.ring == nil && err == nil; {
+		if time.Since(began) > slowBackfill && !r.mirror.trySlot(b) {
+			return errNoSlot
+		}
 		err = p.extend(c)
 	}
 	return err

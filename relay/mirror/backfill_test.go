@@ -236,3 +236,28 @@ func TestAGzipStreamThatIsBehindKeepsItsChecksum(t *testing.T) {
 		}
 	})
 }
+
+func TestOlderEventsAreFetchedAgainIfOtherCopiesHadTheMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOrigin(t, tickerLimits)
+		o.tick("account", 100)
+		time.Sleep(time.Second)
+		var m *site
+		var fetches atomic.Int32
+		m = newMirror(t, "", []*site{o.through(func(req *http.Request) {
+			if !strings.Contains(req.URL.Path, "/account") || req.Header.Get(replication.StateFirstHeader) != "" {
+				return
+			}
+			switch others := m.mirror.limit.Load(); fetches.Add(1) {
+			case 1:
+				m.mirror.loading.Add(others)
+			case 3:
+				m.mirror.loading.Add(-others)
+			}
+		})})
+		_, page := m.do("GET", "account?from=-10&format=json", "", "")
+		if n := strings.Count(page, `"data"`); n != 10 || fetches.Load() != 3 {
+			t.Errorf("%d events after %d fetches, want 10 after 3: %s", n, fetches.Load(), page)
+		}
+	})
+}

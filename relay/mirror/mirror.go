@@ -80,7 +80,8 @@ type Mirror struct {
 	pulls     *clients.Quota
 	metrics   metrics
 
-	lagLog lagLog
+	backfills chan struct{} // a semaphore
+	lagLog    lagLog
 
 	invited      chan struct{} // see inviteReport
 	reportWarned time.Time     // owned by the goroutine of the reports
@@ -111,6 +112,7 @@ func New(c Config) *Mirror {
 	m.tried = make(chan struct{})
 	m.invited = make(chan struct{}, 1)
 	m.shares = shares{clients.DefaultShare, map[string]*shortage{}, map[netip.Addr]map[*replica]bool{}}
+	m.backfills = make(chan struct{}, maxSlowBackfills)
 	m.queries = make(chan struct{}, maxQueries)
 	m.link.Store(&link{err: errors.New("no upstream has responded yet"), replaced: make(chan struct{})})
 	m.SetToken("")
