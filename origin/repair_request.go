@@ -27,11 +27,12 @@ var (
 
 // requests says when the next request for the SnapshotURL begins. One runs at a time, on a goroutine of its own.
 type requests struct {
-	beganAt   time.Time // of the last; zero = there was none
-	countedAt time.Time // of the last that was no recheck
-	dueAt     time.Time // of the next; zero = none is wanted
-	heldUntil time.Time // by Retry-After
-	failures  int       // in a row
+	beganAt           time.Time // of the last; zero = there was none
+	countedAt         time.Time // of the last that was no recheck
+	dueAt             time.Time // of the next; zero = none is wanted
+	heldUntil         time.Time // by Retry-After
+	rechecksHeldUntil time.Time // by that of a recheck, which must not delay the request for a new gap
+	failures          int       // in a row
 
 	results chan response // of the one that runs; nil = none does
 	cancel  context.CancelFunc
@@ -56,6 +57,16 @@ func (q *requests) want(after time.Time) {
 		q.cancel()
 	}
 	q.failures, q.dueAt = 0, later(after, q.countedAt.Add(requestInterval))
+}
+
+// hold obeys the Retry-After of the last request.
+func (q *requests) hold(until time.Time) {
+	wasRecheck := q.beganAt.After(q.countedAt)
+	if wasRecheck {
+		q.rechecksHeldUntil = until
+	} else {
+		q.heldUntil = until
+	}
 }
 
 // running returns the channel for the result of the request that runs, or nil.
@@ -103,6 +114,9 @@ func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
 	}
 	now := time.Now()
 	dueAt = later(later(r.dueAt, r.heldUntil), now.Add(s.Throttle.left(p.caller.url)))
+	if r.stage == rechecking {
+		dueAt = later(dueAt, r.rechecksHeldUntil)
+	}
 	if dueAt.After(now) {
 		return dueAt
 	}
@@ -156,7 +170,7 @@ func (p *pull) takeResult(result response) {
 	r.results = nil
 	var asked interface{ RetryAfter() time.Duration }
 	if errors.As(result.err, &asked) {
-		r.heldUntil = time.Now().Add(asked.RetryAfter())
+		r.hold(time.Now().Add(asked.RetryAfter()))
 	}
 	if result.err == nil && result.madeAt.Before(r.lostAt) {
 		result.err = errOldResponse

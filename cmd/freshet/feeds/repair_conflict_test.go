@@ -218,6 +218,7 @@ func TestRecheckDelaysNoRequestForAGap(t *testing.T) {
 	for name, respond := range map[string]func(*pulled){
 		"answered": func(p *pulled) { p.Serve(board("a1")) },
 		"failed":   func(p *pulled) { p.Status(500) },
+		"metered":  func(p *pulled) { p.Respond(429, "Retry-After", "60").w.Close() },
 		"running":  func(*pulled) {},
 	} {
 		t.Run(name, func(t *testing.T) {
