@@ -45,6 +45,7 @@ type eventDelays struct {
 	mu      sync.Mutex
 	seconds [eventDelayWindow]leastDelay // by Unix time, modulo their number
 	last    leastDelay                   // the newest of them
+	newest  time.Time                    // of all items, but not beyond their commits
 }
 
 type leastDelay struct {
@@ -57,6 +58,14 @@ func (d *eventDelays) add(newest time.Time) {
 	now := time.Now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	followsPause := now.Sub(d.last.at) >= eventDelayWindow*time.Second
+	if followsPause && !newest.After(d.newest) {
+		return // as when a quiet origin repeats its last score at each reconnect
+	}
+	d.newest = later(d.newest, newest)
+	if d.newest.After(now) {
+		d.newest = now
+	}
 	second, delay := &d.seconds[now.Unix()%eventDelayWindow], now.Sub(newest)
 	if second.at.Unix() == now.Unix() {
 		delay = min(delay, second.delay)
