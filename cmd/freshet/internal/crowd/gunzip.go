@@ -37,6 +37,9 @@ type inflater struct {
 
 var inflaters = sync.Pool{New: func() any { return &inflater{Reader: flate.NewReader(nil)} }}
 
+// borrowing keeps thousands of viewers from making an inflater each while the garbage collector holds them up.
+var borrowing sync.Mutex
+
 func newGunzipper(compressed io.Reader) (io.Reader, error) {
 	const headerBytes, withoutOptions = 10, "\x1f\x8b\x08\x00" // RFC 1952 2.3
 	in := bufio.NewReaderSize(compressed, 256)
@@ -52,11 +55,15 @@ func newGunzipper(compressed io.Reader) (io.Reader, error) {
 }
 
 func (g *gunzipper) Read(p []byte) (int, error) {
-	for g.unread == "" {
-		if g.err != nil {
-			return 0, g.err
-		}
+	for g.err == nil && g.unread == "" {
 		g.err = g.inflate()
+	}
+	if g.inflater != nil && g.in.last == flushMarker {
+		inflaters.Put(g.inflater)
+		g.inflater = nil
+	}
+	if g.unread == "" {
+		return 0, g.err
 	}
 	n := copy(p, g.unread)
 	g.unread = g.unread[n:]
@@ -73,15 +80,13 @@ func (g *gunzipper) inflate() error {
 	}
 	n, err := g.inflater.Read(g.inflater.buffer[:])
 	g.remember(unique.Make(string(g.inflater.buffer[:n])))
-	if g.in.last == flushMarker && g.in.source.Buffered() == 0 {
-		inflaters.Put(g.inflater)
-		g.inflater = nil
-	}
 	return err
 }
 
 func (g *gunzipper) borrow() {
+	borrowing.Lock()
 	g.inflater = inflaters.Get().(*inflater)
+	borrowing.Unlock()
 	window := g.inflater.buffer[:0]
 	for _, piece := range g.window {
 		window = append(window, piece.Value()...)

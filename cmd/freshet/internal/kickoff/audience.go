@@ -6,9 +6,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"sync"
 	"syscall"
 	"time"
@@ -86,6 +88,7 @@ func startAudience(ctx context.Context, o options, urls []string) (*audience, er
 		text, _ := json.Marshal(job{urls, (o.viewers + i) / processes, o.ramp})
 		cmd := exec.CommandContext(ctx, self)
 		cmd.Env, cmd.Stderr = append(os.Environ(), jobVariable+"="+string(text)), os.Stderr
+		cmd.Env = append(cmd.Env, fmt.Sprint("GOMAXPROCS=", max(1, runtime.GOMAXPROCS(0)/processes)))
 		samples, err := cmd.StdoutPipe()
 		if err != nil {
 			return nil, err

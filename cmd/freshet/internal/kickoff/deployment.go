@@ -51,7 +51,7 @@ func deploy(ctx context.Context, o options) (*deployment, error) {
 		}
 		cmd := exec.CommandContext(ctx, o.binary, "run", "-until-stdin-ends", "-self-signed", "-feed", d.origin.URL+"="+topic,
 			"-public", "127.0.0.1:0", "-plain", "off", "-admin", "127.0.0.1:0", "-set", "log.level=error",
-			"-set", fmt.Sprint("cluster.name=", role, i+1), "-set", "cluster.role="+role,
+			"-set", fmt.Sprint("cluster.name=", role, i+1), "-set", "cluster.role="+role, "-set", fmt.Sprint("pulse=", o.pulse),
 			"-set", "cluster.gossip="+own[0], "-set", "cluster.links="+own[1], "-set", "cluster.join="+addresses[0],
 			"-set", "cluster.key="+base64.StdEncoding.EncodeToString(key))
 		cmd.Env, cmd.Stderr = append(os.Environ(), "XDG_CONFIG_HOME="+home), os.Stderr

@@ -4,8 +4,9 @@
 //
 //	origin ──feed──▶ hubs and edges ──TLS──▶ generators: package crowd, in several processes
 //
-// The relays have default settings. The viewers arrive, rest, and then lose the hub that reads the
-// feed. The exit status is 1 unless all of them are in before and after that, with every event once.
+// The relays have default settings, apart from -pulse. The viewers arrive, rest, and then lose the hub
+// that reads the feed. The exit status is 1 unless all of them are in before and after that, with
+// every event once.
 package main
 
 import (
@@ -24,6 +25,7 @@ type options struct {
 	binary            string
 	viewers, edges    int
 	ramp, every, rest time.Duration
+	pulse             time.Duration
 	graceful          bool
 }
 
@@ -46,8 +48,9 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags.IntVar(&o.viewers, "viewers", 100_000, "viewers, with a TLS connection each")
 	flags.IntVar(&o.edges, "edges", 4, "edges beside the three hubs")
 	flags.DurationVar(&o.ramp, "ramp", 3*time.Minute, "the time over which the viewers arrive")
-	flags.DurationVar(&o.every, "every", 3*time.Second, "the time between two events")
-	flags.DurationVar(&o.rest, "rest", 20*time.Second, "the time for which all viewers watch, before and after the failure")
+	flags.DurationVar(&o.every, "every", 10*time.Second, "the time between two events")
+	flags.DurationVar(&o.rest, "rest", 30*time.Second, "the time for which all viewers watch, before and after the failure")
+	flags.DurationVar(&o.pulse, "pulse", 15*time.Second, "the relays' pulse; their default of 3s needs more than two cores for 100,000 viewers")
 	flags.BoolVar(&o.graceful, "graceful", false, "stop the hub with SIGTERM instead of SIGKILL")
 	_ = flags.Parse(args) // exits on error
 	if flags.NArg() > 0 {

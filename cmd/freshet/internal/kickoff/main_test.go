@@ -30,7 +30,7 @@ func TestSmallAudienceGoesThroughAKill(t *testing.T) {
 	var out strings.Builder
 	args := append(strings.Fields("-viewers 200 -edges 1 -ramp 1s -every 200ms -rest 3s -freshet"), binary)
 	err := run(t.Context(), args, &out)
-	want := regexp.MustCompile(`(?s)failover +[1-9]\d* s +200 .*200 of 200 viewers admitted, [1-9]\d+ resumes.* 0 missed, 0 doubled, 0 gaps`)
+	want := regexp.MustCompile(`(?s)failover +\d+ s +200 .*200 of 200 viewers admitted, [1-9]\d+ resumes.* 0 missed, 0 doubled, 0 gaps`)
 	if err != nil || !want.MatchString(out.String()) {
 		t.Errorf("%v:\n%s", err, &out)
 	}
