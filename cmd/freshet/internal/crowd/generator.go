@@ -62,6 +62,12 @@ func (g *generator) noteDelay(d time.Duration) {
 	g.delay = max(g.delay, d)
 }
 
+func (g *generator) hasLagged() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return max(g.delay, g.stall) >= longStall
+}
+
 // watch samples the use of CPU, and how late timers fire, until ctx ends.
 func (g *generator) watch(ctx context.Context) {
 	cpuTime := func() time.Duration {

@@ -162,11 +162,17 @@ func (s *stream) readLines(text io.Reader, heard func()) error {
 		if err := s.decode(line, isBlockEnd); err != nil {
 			return err
 		}
-		if s.clock.NeedsCheck() && !s.pulseTime.IsZero() {
+		if s.needsCheck() {
 			return errLate
 		}
 		heard()
 	}
+}
+
+// needsCheck reports whether late pulses call for a new stream. If the generator is short of CPU, it has
+// made them late itself, and more handshakes would add to that.
+func (s *stream) needsCheck() bool {
+	return s.clock.NeedsCheck() && !s.pulseTime.IsZero() && !s.run.generator.hasLagged()
 }
 
 func (s *stream) decode(line []byte, isBlockEnd bool) (err error) {

@@ -75,7 +75,7 @@ func play(ctx context.Context, o options, out io.Writer) error {
 		return err
 	}
 	m := &meter{deployment: d, audience: a}
-	hasRested := func(elapsed time.Duration) bool { return elapsed >= o.rest }
+	hasRested := func(elapsed time.Duration) bool { return elapsed >= o.rest && a.connected("") == o.viewers }
 
 	m.measure(ctx, "arrival", func(time.Duration) bool { return a.connected("") == o.viewers })
 	m.measure(ctx, "rest", hasRested)
