@@ -12,7 +12,7 @@ import (
 )
 
 // moves is the departure of the streams that end with freshet.move. Their clients wait for no retry,
-// so it takes as long as the departure of the others and their retries together.
+// so it takes at least as long as the departure of the others and their retries together.
 type moves struct {
 	departure
 	plan     atomic.Pointer[movePlan] // nil = the relay does not drain
@@ -62,12 +62,19 @@ func rankWith(rank uint8, manner move.Manner) uint8 {
 	return rank &^ 1
 }
 
+// moveSlowdown is how many times slower than other clients those leave that move to another relay. They
+// lose nothing by staying, and are marked if they have to queue there.
+const moveSlowdown = 2
+
 // beginMoves starts the moves of a drain that may take most.
 func (s *Set) beginMoves(subscribers int, most time.Duration) {
 	spread := move.Spread(s.config.LeastRetry, int64(subscribers))
-	window := min(most, departureWindow(subscribers, most)+spread)
-	if s.logs.isSingle && !s.hasHandedOver() { // clients have nowhere to move, and publishers wait for the restart
-		window = departureWindow(subscribers, most)
+	window := departureWindow(subscribers, most)
+	switch {
+	case s.hasHandedOver(): // the streams that stay get no events
+		window = min(most, window+spread)
+	case !s.logs.isSingle: // at a single relay, clients have nowhere to move, and publishers wait for the restart
+		window = min(most, moveSlowdown*window+spread)
 	}
 	s.moves.plan.Store(&movePlan{period: max(window, spread), window: window})
 	s.background.Go(func() { s.moves.runOver(window, s.wakeDespiteCoalescing, s.running.Done()) })

@@ -184,3 +184,13 @@ func TestMovesAreNoDenserThanRetries(t *testing.T) {
 		})
 	}
 }
+
+// Pages are marked if they move faster than the other relays admit them.
+func TestMovesOfACrowdUseTheWholeDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		moves := returnTimes(t, 15_000, 27*time.Second, move.InTurn)
+		if got := densest(moves, 5*time.Second) / 5; got > 650 {
+			t.Errorf("%d clients move in a second, want about 555", got)
+		}
+	})
+}
