@@ -23,7 +23,7 @@
 // detached once in some hundred events, and comes back at once. A replay is written as fast as the network takes it. A stalled subscriber
 // costs a goroutine and one chunk until Options.Stall has passed, and nobody else waits for it.
 //
-// A client that vanishes says nothing, and quic-go keeps its connection for [Server.Idle]. When nothing was heard of a client for half a
+// A client that vanishes says nothing, and quic-go keeps its connection for the idle timeout. When nothing was heard of a client for half a
 // second its streams are not asked for events any more, until it is back (silence.go). A busy connection on a lossy path gathers its
 // events into fewer packets, which delays an event by up to 12 ms (gather.go).
 //
@@ -47,7 +47,7 @@
 // timeout the client asks for. A shutdown tells the clients first ([Server.Leave]), and closes the socket last.
 //
 // If the process dies, clients over UDP are not told, as the kernel tells them over TCP. A client that sends a request finds out after one
-// round trip, by a stateless reset from a process with the same [Server.Secret]. One that only listens finds out after [Server.Idle],
+// round trip, by a stateless reset from a process with the same [Server.Secret]. One that only listens finds out after the idle timeout,
 // because quic-go does not answer packets as small as a keep-alive. Browsers send a new request on the dead connection, so without a
 // reset Chromium takes at least 6 s more to give up. By default, a cluster member derives its secret from its name and first key.
 //
