@@ -114,15 +114,7 @@ func (n *Node) checkProtocol() {
 
 // endAll ends every link.
 func (ls *Links) endAll(cause error) {
-	var links []*link
-	ls.mu.Lock()
-	for _, p := range ls.peers {
-		if p.link != nil {
-			links = append(links, p.link)
-		}
-	}
-	ls.mu.Unlock()
-	for _, l := range links {
+	for _, l := range ls.current() {
 		l.end(cause)
 	}
 }
