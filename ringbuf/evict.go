@@ -46,8 +46,8 @@ func (r *Ring) evict() {
 		}
 		keys.evict(oldest, func() Event { return s.event(i, v.lineage.at(oldest)) })
 	}
-	if r.followsSkip.Load() {
-		r.followsSkip.Store(false)
+	if r.FollowsSkip() {
+		r.skippedAt.Store(0)
 	}
 	r.oldest.Store(oldest + 1)
 	r.bytes.Add(-int64(size))

@@ -61,12 +61,12 @@ type Ring struct {
 	watchers  atomic.Pointer[[]*watcher]
 	deflated  atomic.Pointer[deflated] // nil = no subscriber wanted compressed events yet
 
-	state       atomic.Pointer[state] // nil = no event had a key
-	unindexed   atomic.Uint64         // without a state: events up to here may have had any key
-	hasKeys     atomic.Bool
-	followsSkip atomic.Bool
-	superseded  atomic.Uint64 // an older event with the id of the one that becomes visible next; see search
-	lastEvent   atomic.Int64  // see LastEvent; Unix milliseconds
+	state      atomic.Pointer[state] // nil = no event had a key
+	unindexed  atomic.Uint64         // without a state: events up to here may have had any key
+	hasKeys    atomic.Bool
+	skippedAt  atomic.Int64  // see SkippedAt; Unix milliseconds
+	superseded atomic.Uint64 // an older event with the id of the one that becomes visible next; see search
+	lastEvent  atomic.Int64  // see LastEvent; Unix milliseconds
 
 	// mu is held by the writer. Readers never lock it.
 	mu       sync.Mutex

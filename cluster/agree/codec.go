@@ -35,6 +35,7 @@ var messages = [...]message{
 		c.optional(tagInParts, &m.InParts)
 		c.optional(tagHasOlder, &m.HasOlder)
 		c.optional(tagSkippedUpTo, &m.SkippedUpTo)
+		c.optionalTime(tagSkippedAt, &m.SkippedAt)
 	}),
 	3: of(func(c *coder, m *Entries) { c.fields(&m.Topic, &m.Entries, &m.Notes, &m.Visible, &m.Ended) }),
 	4: of(func(c *coder, m *Unfollow) { c.fields(&m.Topic) }),

@@ -111,3 +111,10 @@ func TestGoldenSkip(t *testing.T) {
 		t.Error("the file is empty")
 	}
 }
+
+// The field that release 0.9.0 adds.
+func TestGoldenSkipTime(t *testing.T) {
+	if seen := checkGolden(t, "testdata/protocol2-skip-time.jsonl", Protocol2); len(seen) == 0 {
+		t.Error("the file is empty")
+	}
+}

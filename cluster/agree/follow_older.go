@@ -19,6 +19,7 @@ const (
 	tagHasOlder    tag = 32 // Begin.HasOlder
 	tagShortUpTo   tag = 33 // Have.ShortUpTo
 	tagSkippedUpTo tag = 34 // Begin.SkippedUpTo
+	tagSkippedAt   tag = 40 // Begin.SkippedAt
 )
 
 type (
@@ -55,7 +56,7 @@ type backfill struct {
 	entries []Entry
 	last    *olderEvents // nil: more parts follow
 
-	skippedUpTo uint64 // of the parent's Begin
+	skip skipMark // of the parent's Begin
 }
 
 // wantsStateFirst reports whether this relay may begin a topic without its older events.
@@ -67,10 +68,8 @@ func (r *Relay) wantsStateFirst(t *topic) bool {
 // noteMissingOlder records which older events a log lacks after its parent's Begin, and whether they will come.
 func (r *Relay) noteMissingOlder(t *topic, m Begin) {
 	l := t.target()
-	l.noteSkip(m.SkippedUpTo)
-	if r.skipping[t.name] && m.Copy.Anew {
-		l.noteSkip(m.Copy.Base)
-	}
+	skip := r.skipMarkOf(m, r.skipping[t.name] && m.Copy.Anew)
+	l.noteSkip(skip)
 	if m.HasOlder {
 		l.isShort = true
 	}
@@ -78,7 +77,7 @@ func (r *Relay) noteMissingOlder(t *topic, m Begin) {
 		put(&r.backfills, t.name, &backfill{upTo: t.log.position(t.log.base)})
 	}
 	if b := r.backfills[t.name]; b != nil {
-		b.skippedUpTo = m.SkippedUpTo
+		b.skip = skip
 	}
 }
 
@@ -160,14 +159,14 @@ func (r *Relay) advanceBackfill(t *topic) {
 	case !r.supports(t.up.parent, FeatureSkipping):
 		r.endBackfill(t, nil)
 	case b.serial != t.up.serial:
-		*b = backfill{upTo: b.upTo, serial: t.up.serial, skippedUpTo: b.skippedUpTo}
+		*b = backfill{upTo: b.upTo, serial: t.up.serial, skip: b.skip}
 		r.send(t.up.parent, olderRequest{Topic(t.name), b.serial, b.upTo.Seq})
 	case b.last == nil || l.visible < b.last.Goal:
 	case !l.isPrecededBy(b.last.Copy.Base, b.entries):
 		r.endBackfill(t, nil)
 	default:
 		t.log = l.rebuild(&b.last.Copy, append(b.entries, l.after(l.base, l.head())...))
-		t.log.noteSkip(b.skippedUpTo)
+		t.log.noteSkip(b.skip)
 		r.endBackfill(t, t.log.ring)
 	}
 }

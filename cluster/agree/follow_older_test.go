@@ -131,12 +131,17 @@ func TestASkipMarksTheLogAndItsCopies(t *testing.T) {
 			t.Error("the log is marked before any skip")
 		}
 		s.skipAt(first, "k=7")
+		skipped := s.log(first).ring.SkippedAt()
+		s.pass(time.Second)
 		s.publish("a", since)
 		s.open(second)
 		for _, edge := range []string{first, second} {
 			s.want("the log at "+edge, s.kept(edge), since)
 			if !s.log(edge).ring.FollowsSkip() {
 				t.Errorf("the log %q at %s is not marked", since, edge)
+			}
+			if at := s.log(edge).ring.SkippedAt(); !at.Equal(skipped) {
+				t.Errorf("the log %q at %s has skipped at %v, want %v", since, edge, at, skipped)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package agree
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -66,18 +67,36 @@ func (r *Relay) MaySkip(name string, first uint64) bool {
 	return hasKeys || first <= l.base
 }
 
-// noteSkip marks the log if it begins where this relay or its parent has skipped to; 0: nowhere.
-func (l *Log) noteSkip(upTo uint64) {
-	if upTo > 0 && upTo == l.base {
+// A skipMark says that a log begins after a skip. The zero value says that it does not.
+type skipMark struct {
+	upTo uint64 // the last event that was skipped
+	at   int64  // Unix milliseconds; no skipped event was committed later
+}
+
+// skipMarkOf returns the skip after which a copy begins: this relay's own, or else its parent's.
+func (r *Relay) skipMarkOf(m Begin, isOwn bool) skipMark {
+	now := r.wall(r.now).UnixMilli()
+	if m.Copy.Detail != nil {
+		now = max(now, m.Copy.Detail.LastEvent) // the owner's clock may be ahead
+	}
+	if isOwn {
+		return skipMark{m.Copy.Base, now}
+	}
+	return skipMark{m.SkippedUpTo, cmp.Or(m.SkippedAt, now)}
+}
+
+// noteSkip marks the log if it begins where this relay or its parent has skipped to.
+func (l *Log) noteSkip(skip skipMark) {
+	if skip.upTo > 0 && skip.upTo == l.base {
 		l.isShort = true
-		l.visibleRing().MarkSkip()
+		l.visibleRing().MarkSkipAt(time.UnixMilli(skip.at))
 	}
 }
 
-// skippedUpTo returns Begin.SkippedUpTo.
-func (l *Log) skippedUpTo() uint64 {
+// lastSkip returns the skip after which the log begins.
+func (l *Log) lastSkip() skipMark {
 	if l.ring != nil && l.ring.FollowsSkip() {
-		return l.base
+		return skipMark{l.base, l.ring.SkippedAt().UnixMilli()}
 	}
-	return 0
+	return skipMark{}
 }

@@ -262,7 +262,7 @@ func (l *Log) prefix(seq uint64, spans Lineage) *Log {
 		c.noteGone(gone)
 	}
 	c.ended, c.isShort = l.ended, l.isShort
-	c.noteSkip(l.skippedUpTo())
+	c.noteSkip(l.lastSkip())
 	c.noteVanished(l.rare.vanishedFrom()...)
 	c.lost = slices.DeleteFunc(slices.Clone(l.lost), func(b Branch) bool { return spans.find(b.Epoch) >= 0 })
 	return c

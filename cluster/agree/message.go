@@ -51,6 +51,7 @@ type (
 		HasOlder bool // the parent has events before the Copy, or waits for them
 
 		SkippedUpTo uint64 // the parent's log begins after this event because of a skip; 0: it does not
+		SkippedAt   int64  // when that was, in Unix milliseconds; 0: it is not known
 	}
 	// Entries are the next ones. The parent shows everything up to Visible.
 	Entries struct {

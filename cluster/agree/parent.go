@@ -122,7 +122,8 @@ func (r *Relay) serve(t *topic, to string, f Follow) {
 	c.Ended = t.shownEnd()
 	b := Begin{Topic: Topic(t.name), Copy: c, Goal: l.visible, Tail: l.head(), Owner: t.knownOwner, Epoch: t.knownEpoch, Serial: f.Serial, InParts: inParts}
 	b.HasOlder = defersOlder || f.StateFirst && r.backfills[t.name] != nil
-	b.SkippedUpTo = l.skippedUpTo()
+	skip := l.lastSkip()
+	b.SkippedUpTo, b.SkippedAt = skip.upTo, skip.at
 	switch t.role {
 	case owner:
 		b.Owner, b.Epoch = r.cfg.Name, t.own.epoch

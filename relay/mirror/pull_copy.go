@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -169,7 +170,8 @@ func (c *topicCopy) restore(checkpoint *replication.Checkpoint) error {
 	c.ring = ringbuf.New(c.status.Limits, checkpoint.Base, checkpoint.Branches...)
 	c.ring.Restore(state)
 	if checkpoint.FollowsSkip {
-		c.ring.MarkSkip()
+		latest := max(time.Now().UnixMilli(), checkpoint.LastEvent)
+		c.ring.MarkSkipAt(time.UnixMilli(cmp.Or(checkpoint.SkippedAt, latest)))
 	}
 	err := appendEvents(c.ring, log)
 	if checkpoint.LastEvent != 0 { // some of those events may be expiries

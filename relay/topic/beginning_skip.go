@@ -13,8 +13,12 @@ func (p *Pending) asksForSkipped(b *beginning) bool {
 	if !ring.FollowsSkip() || p.from.After != "" || b.cursor != ring.Oldest() {
 		return false
 	}
+	newestSkipped := ring.SkippedAt()
+	if last := ring.LastEvent(); last.Before(newestSkipped) {
+		newestSkipped = last
+	}
 	age := ring.Limits().Age
-	haveExpired := age > 0 && time.Since(ring.LastEvent()) > age
+	haveExpired := age > 0 && time.Since(newestSkipped) > age
 	haveOtherKeys := p.skipOthers(ring, ringbuf.Cursor{}).Seq() >= b.cursor.Seq()
 	if haveExpired || haveOtherKeys {
 		return false
@@ -22,10 +26,12 @@ func (p *Pending) asksForSkipped(b *beginning) bool {
 	switch p.from.From {
 	case FromOldest:
 		return true
+	case FromStart:
+		return b.gap == gapEvicted
 	case FromLast:
 		return !p.selectsAtLeast(ring, p.from.Last)
 	case FromSince:
-		return !ring.LastEvent().Before(p.from.Since)
+		return !newestSkipped.Before(p.from.Since.Truncate(time.Millisecond))
 	}
 	return false
 }

@@ -43,6 +43,9 @@ const (
 	gapEvicted = ringbuf.GapEvicted
 	gapLapped  = ringbuf.GapLapped
 	gapOrigin  = ringbuf.GapOrigin
+
+	// gapSkipped is gapEvicted to the client. It is counted apart, since retention is not the cause; see asksForSkipped.
+	gapSkipped gapReason = "skipped"
 )
 
 func gapReasonOf(f ringbuf.Found) gapReason {

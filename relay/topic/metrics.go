@@ -79,7 +79,7 @@ func newMetrics(s *Set) *metrics {
 		m.lefts.WithLabelValues(string(why)) // at zero
 	}
 	m.gaps = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_gaps_total", Help: "Gaps: those that one subscriber got, and those of an origin, counted once for the topic."}, []string{"reason"})
-	for _, why := range []gapReason{gapUnknown, gapEvicted, gapLapped, gapOrigin} {
+	for _, why := range []gapReason{gapUnknown, gapEvicted, gapLapped, gapOrigin, gapSkipped} {
 		m.gaps.WithLabelValues(string(why))
 	}
 	m.readings = register.NewCounterVec(prometheus.CounterOpts{Name: "freshet_relay_archive_reads_total", Help: "Times the origin of a topic was read again for events that the relay has not kept, by result."}, []string{"result"})

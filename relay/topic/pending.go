@@ -237,7 +237,7 @@ func (p *Pending) Finish() error {
 	}
 	p.finishSnapshot(b)
 	if p.asksForSkipped(b) {
-		b.gap = gapEvicted
+		b.gap = gapSkipped
 	}
 	switch {
 	case b.catchup != nil || b.archive != nil || b.hasState(p.from):

@@ -217,6 +217,9 @@ func (r *reader) oweGap(lastEventID string, why gapReason) {
 	}
 	t := r.sub.topic
 	t.set.metrics.gap(why)
+	if why == gapSkipped {
+		why = gapEvicted
+	}
 	r.gap = &gap{Topic: t.name, LastEventID: lastEventID, Reason: why}
 }
 

@@ -309,5 +309,6 @@ func (r *reader) checkpoint(base ringbuf.Cursor) replication.Checkpoint {
 		Changed: c.Changed, Horizon: c.Horizon, Status: r.replicaStatus(),
 		LastEvent: c.LastEvent, HasOlder: r.replica.copy.hasOlder,
 		FollowsSkip: r.ring.FollowsSkip() && base == r.ring.Oldest(),
+		SkippedAt:   r.ring.SkippedAt().UnixMilli(),
 	}
 }

@@ -130,6 +130,7 @@ func (r *reader) skipToHead(b *batch) readResult {
 	}
 	checkpoint := r.checkpoint(base)
 	checkpoint.FollowsSkip = true
+	checkpoint.SkippedAt = max(time.Now().UnixMilli(), checkpoint.LastEvent) // the owner's clock may be ahead
 	frames = append(frames, replication.JSON(replication.KindCheckpoint, checkpoint)...)
 	if r.isStale() {
 		return readAgain

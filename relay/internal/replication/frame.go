@@ -84,6 +84,8 @@ type Checkpoint struct {
 
 	HasOlder    bool `json:",omitempty"` // a request without StateFirstHeader may get events before Base
 	FollowsSkip bool `json:",omitempty"` // see ringbuf.Ring.FollowsSkip
+
+	SkippedAt int64 `json:",omitempty"` // with FollowsSkip, in Unix milliseconds; 0 = it is not known
 }
 
 // A Status is what a topic has besides events.

@@ -91,9 +91,10 @@ func TestGoldenPulse(t *testing.T) {
 	checkGoldenJSON[Pulse](t, payload)
 }
 
-// The member that release 0.8.0 adds.
+// The members that releases 0.8.0 and 0.9.0 add.
 func TestGoldenSkip(t *testing.T) {
 	checkGoldenJSON[Checkpoint](t, []byte(`{"FollowsSkip":true}`))
+	checkGoldenJSON[Checkpoint](t, []byte(`{"FollowsSkip":true,"SkippedAt":1700000000000}`))
 }
 
 func checkGoldenJSON[T Checkpoint | Status | Route | Pulse | uint64](t *testing.T, payload []byte) {
