@@ -93,6 +93,7 @@ type Node struct {
 	keyCount      atomic.Int64                       // publish keys that are remembered
 	older         atomic.Pointer[[]agree.OlderRelay] // see Require
 	historyWriter historyWriter
+	erasures      erasures
 	retention     retention
 	watchdog      watchdog
 
@@ -190,6 +191,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer listener.Close()
 	topicQuestion.Handle(n, n.answerTopic)
 	syncQuestion.Handle(n, n.answerSync)
+	erasedQuestion.Handle(n, n.answerErased)
 	n.openLinks(ctx, identity)
 	n.relay.SetRoundTrip(n.links.delay)
 	n.relay.SetDistance(n.links.shortestTrip)
@@ -215,6 +217,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	parts = append(parts, func(ctx context.Context) error { return n.links.run(ctx, listener) }, n.members.run, n.watchMembers, n.becomeReady, n.watchLag)
+	parts = append(parts, n.announceErasures)
 	return n.runParts(ctx, end, parts...)
 }
 
@@ -226,6 +229,7 @@ func (n *Node) openLinks(ctx context.Context, identity *linkIdentity) {
 		name:    n.Name, region: n.Region, identity: identity, process: n.process, log: n.Log, uncompressed: n.uncompressed, dial: n.Network.Dial, clock: n.clock, peers: map[string]*peer{}, records: map[string]*peerRecord{},
 		onUp: func(peer string) {
 			n.metrics.links.Inc()
+			n.erasures.rewind(peer)
 			protocol, features := n.links.protocol(peer), n.links.features(peer)
 			n.post(func() {
 				n.roster.linkUp(peer)

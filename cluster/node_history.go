@@ -37,15 +37,17 @@ type historyWriter struct {
 	presence  []byte // as it was last written
 	wasMember bool   // a member of a cluster wrote the presence that was restored
 
-	waits writeWaits
-	watch diskWatch
-	size  atomic.Int64 // bytes of all files
+	remains remains
+	waits   writeWaits
+	watch   diskWatch
+	size    atomic.Int64 // bytes of all files
 }
 
 // A runningSync is a sync on its own goroutine.
 type runningSync struct {
 	*history.Sync
 	callers []chan<- error
+	began   time.Time
 	erased  int        // how many of historyWriter.erase it covers
 	isRetry bool       // it began while the disk was failing
 	result  chan error // capacity 1
@@ -163,6 +165,8 @@ func (w *historyWriter) beginSync() error {
 		s.answer(err)
 		return err
 	}
+	w.erase = append(w.erase, w.remains.take(w.journal, len(w.erase) > 0)...)
+	s.began = time.Now()
 	s.erased, s.isRetry = len(w.erase), w.waits.isFailing()
 	err := w.waits.onDisk(func() (err error) {
 		s.Sync, err = w.journal.BeginSync(w.erase)
@@ -189,8 +193,9 @@ func (w *historyWriter) endSync(err error) error {
 	})
 	w.rerecord(lost...)
 	w.size.Store(w.journal.DiskSize())
-	if err == nil {
+	if err == nil && s.erased > 0 {
 		w.erase = w.erase[s.erased:]
+		w.remains.noteScan(time.Since(s.began))
 	}
 	failedMeanwhile := w.waits.isFailing() && !s.isRetry
 	if err == nil && !failedMeanwhile {
@@ -240,6 +245,7 @@ func (w *historyWriter) finish() {
 	if w.syncing != nil {
 		_ = w.endSync(<-w.syncing.result) // update repeats what has failed
 	}
+	w.remains.nextScan = time.Time{}
 	if w.update() != nil {
 		w.noteUnwritten()
 	}

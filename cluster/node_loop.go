@@ -236,6 +236,9 @@ func (n *Node) carryOut(out agree.Output) {
 			if IsTopic(d.Topic) {
 				n.Rings.LogEnded(d.Topic, d.Erased)
 			}
+			if d.Erased && !n.Alone {
+				n.erasures.add(d.Topic)
+			}
 		case agree.Forget:
 			if IsTopic(d.Topic) {
 				n.Rings.LogForgotten(d.Topic)

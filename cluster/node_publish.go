@@ -182,7 +182,7 @@ func (n *Node) KeysRemembered() int { return int(n.keyCount.Load()) }
 func (n *Node) End(ctx context.Context, topic string) error { return n.end(ctx, topic, agree.End) }
 
 // Erase ends a topic and deletes its events at every relay. A relay alone has deleted them on its disk, too, when it
-// returns: it reads its whole history for that. Other relays do so within History.Flush.
+// returns: it reads its whole history for that. Other relays do so in the background.
 func (n *Node) Erase(ctx context.Context, topic string) error {
 	if err := n.end(ctx, topic, agree.Erase); err != nil {
 		return err

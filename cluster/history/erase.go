@@ -1,12 +1,36 @@
 package history
 
-import "os"
+import (
+	"os"
+
+	"github.com/cespare/xxhash/v2"
+)
 
 // Erase overwrites all records of topics that are no longer needed, so that nobody can read them on the disk. It reads every file. It
 // also overwrites damage: that can be the rest of a record, if the process was killed while it overwrote it.
 func (j *Journal) Erase(topics []string) error { return j.syncNow(topics) }
 
-// overwriteErased does that for the files as they were at BeginSync, and leaves later appends alone.
+// TakeGone reports whether the files may have records of a topic from before it was forgotten. It reads
+// no file. It reports them only once until the next Open, so erase the topic then.
+func (j *Journal) TakeGone(topic string) (found bool) {
+	hash := xxhash.Sum64String(topic)
+	for _, f := range j.files { // no record outlives the Gone record after it
+		if _, ok := f.gone[hash]; ok {
+			delete(f.gone, hash)
+			found = true
+		}
+	}
+	return found
+}
+
+func (f *file) noteGone(topic string) {
+	if f.gone == nil {
+		f.gone = map[uint64]struct{}{}
+	}
+	f.gone[xxhash.Sum64String(topic)] = struct{}{}
+}
+
+// overwriteErased is Erase for the files as they were at BeginSync, and leaves later appends alone.
 func (s *Sync) overwriteErased() error {
 	if len(s.erased) == 0 {
 		return nil
@@ -22,8 +46,11 @@ func (s *Sync) overwriteErased() error {
 			c.data = c.data[:min(len(c.data), int(f.size))]
 			c.index = c.index[:min(len(c.index), int(f.synced.Index))]
 		}
-		obsolete := func(topic string, record span) bool {
-			newest, erased := s.erased[topic]
+		obsolete := func(r Record, record span) bool {
+			if r.Kind == Gone { // a backup that is under way may have copied the records before it
+				return false
+			}
+			newest, erased := s.erased[r.Topic]
 			return erased && (newest.file == nil || place{f, int64(record.start)}.before(newest))
 		}
 		records := selectFrames(c.data, f.mark, obsolete)
@@ -32,11 +59,11 @@ func (s *Sync) overwriteErased() error {
 		}
 		erased := map[span]bool{}
 		for _, e := range c.entries {
-			if obsolete(e.Topic, e.id.span) {
+			if obsolete(e.Record, e.id.span) {
 				erased[e.at] = true
 			}
 		}
-		entries := selectFrames(c.index, f.mark, func(_ string, at span) bool { return erased[at] })
+		entries := selectFrames(c.index, f.mark, func(_ Record, at span) bool { return erased[at] })
 		if err := f.overwrite(f.indexPath(), c.index, entries); err != nil {
 			return err
 		}
@@ -45,13 +72,13 @@ func (s *Sync) overwriteErased() error {
 }
 
 // selectFrames returns the frames of a file that match, and its damaged ranges.
-func selectFrames(b []byte, m mark, match func(topic string, at span) bool) (found []span) {
+func selectFrames(b []byte, m mark, match func(r Record, at span) bool) (found []span) {
 	end := 0 // of the last frame
 	for at, r := range frames(b, m) {
 		if at.start-end >= minFrame {
 			found = append(found, span{end, at.start})
 		}
-		if end = at.end; match(r.Topic, at) {
+		if end = at.end; match(r, at) {
 			if isHinted(b, at.start) { // it has a checksum of the events
 				found = append(found, span{at.start - hintSize, at.start})
 			}

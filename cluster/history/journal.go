@@ -67,6 +67,8 @@ type file struct {
 	neededBy int      // number of topics whose newest whole record is here
 	topics   []string // those topics, and perhaps others; OldTopics removes what it returns
 
+	gone map[uint64]struct{} // hashes of the topics that have a Gone record here; see TakeGone
+
 	synced        fileSize // as the manifest has it; Data exceeds size if the file was truncated
 	unsyncedIndex int64    // bytes of the index after synced.Index
 	dirty         bool     // it may have changed since the last BeginSync
@@ -205,6 +207,7 @@ func (j *Journal) track(r *Record, at place) {
 	}
 	if r.Kind == Gone {
 		delete(j.whole, r.Topic)
+		at.file.noteGone(r.Topic)
 		return
 	}
 	j.whole[r.Topic] = at
