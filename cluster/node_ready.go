@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,6 +135,9 @@ func (n *Node) checkPublish(log string) error {
 	}
 	return n.CheckOwners()
 }
+
+// CheckPublishing returns why no topic can take events now, or nil.
+func (n *Node) CheckPublishing() error { return cmp.Or(n.checkExpect(), n.CheckOwners()) }
 
 // announce tells the others the state of this relay by gossip.
 func (n *Node) announce(s agree.State) {

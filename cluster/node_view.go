@@ -75,6 +75,14 @@ func (o *ownerWarning) update(n *Node, self agree.State, view []agree.Member) {
 	}
 }
 
+// DifferingPeers lists the relays in view that have other Settings or FeedSettings.
+func (n *Node) DifferingPeers() []string {
+	if len(n.others()) == 0 {
+		return nil
+	}
+	return n.members.othersThat(n.members.hasOtherSettings)
+}
+
 // SetSettings changes Settings while the node runs.
 func (n *Node) SetSettings(settings uint64) error {
 	return n.changeSettings(func(m *Members) { m.settings = settings })

@@ -32,6 +32,7 @@ func (r *Relay) authorize(ctx context.Context, who publisher, request access.Req
 		return readOnly, problemOf(&readOnly)
 	}
 	request.Credentials, request.Client = who.credentials, who.client
+	knewRevocations := r.hasRevocations.Load()
 	v, ask := r.access.Decide(request)
 	if ask != nil {
 		decided := make(chan access.Verdict, 1)
@@ -42,6 +43,11 @@ func (r *Relay) authorize(ctx context.Context, who publisher, request access.Req
 		}
 	}
 	switch {
+	case v.Answer == access.Allowed && request.Action == access.Publish && !knewRevocations:
+		if problem := r.awaitRevocations(ctx); problem != nil {
+			return access.Verdict{}, problem
+		}
+		return r.authorize(ctx, who, request)
 	case v.Answer == access.Allowed:
 		r.reserve.NotePublisher(clientnet.Of(who.client))
 		return v, nil
@@ -49,4 +55,19 @@ func (r *Relay) authorize(ctx context.Context, who publisher, request access.Req
 		return access.Verdict{}, who.notLocal
 	}
 	return v, problemOf(&v)
+}
+
+// awaitRevocations waits until Logs that share revocations have passed them on after a start.
+func (r *Relay) awaitRevocations(ctx context.Context) *Problem {
+	if logs, ok := r.config.Logs.(interface{ AwaitRevocations(context.Context) error }); ok {
+		if !r.admission.publish() {
+			return r.tooManyPublishes()
+		}
+		defer r.admission.published()
+		if err := logs.AwaitRevocations(ctx); err != nil {
+			return newProblem(http.StatusServiceUnavailable, "%v", err)
+		}
+	}
+	r.hasRevocations.Store(true)
+	return nil
 }

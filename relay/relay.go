@@ -62,6 +62,8 @@ type Relay struct {
 
 	background sync.WaitGroup // all goroutines except Run and the handlers
 	starting   sync.RWMutex   // is locked for stop; see runUntilStop
+
+	hasRevocations atomic.Bool // see awaitRevocations
 }
 
 // New returns an error that names the invalid setting. It starts no goroutine and opens nothing. Handler can be used

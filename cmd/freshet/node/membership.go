@@ -28,6 +28,8 @@ type membership struct {
 	drain time.Duration // how long topics can take to move when this relay leaves
 	ended chan struct{} // closed when Run returns
 
+	hasRevocations chan struct{} // closed when publishers need not wait for them
+
 	sums atomic.Pointer[settingSums] // of the settings in use
 }
 
@@ -37,6 +39,7 @@ var roles = map[string]agree.Role{"any": agree.Any, "hub": agree.Hub, "edge": ag
 // network is the real one.
 func newMembership(c *config.Config, log *slog.Logger, metrics prometheus.Registerer, network cluster.Network) (*membership, error) {
 	m := &membership{Node: cluster.New(c.Cluster.Name, nil), drain: c.DrainDelay + c.Drain, ended: make(chan struct{})}
+	m.hasRevocations = make(chan struct{})
 	n := m.Node
 	n.LogHandlers = map[string]func(string, []agree.Entry){}
 	n.Cluster, n.Gossip, n.Links, n.Join = c.Cluster.Label, c.Cluster.Gossip, c.Cluster.Links, c.Cluster.Join

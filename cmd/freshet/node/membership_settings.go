@@ -12,12 +12,15 @@ import (
 type settingSums struct {
 	Shared map[string]uint64 `json:"shared"` // by key; a setting with its default is absent
 	Feeds  uint64            `json:"feeds"`  // 0 at an edge, which reads none
+
+	isPublic bool // anybody may read every topic; known only of this relay
 }
 
 func sumSettings(c *config.Config) settingSums {
 	withoutViews := *c
 	withoutViews.Views = nil
-	return settingSums{Shared: c.SharedSums(), Feeds: feedSettings(&withoutViews)}
+	isPublic := !restrictsReading(c.Access) || slices.Contains(c.Access.Public, "*")
+	return settingSums{Shared: c.SharedSums(), Feeds: feedSettings(&withoutViews), isPublic: isPublic}
 }
 
 // differences returns the sorted keys of the settings that differ.

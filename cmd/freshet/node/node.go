@@ -116,7 +116,7 @@ func (n *Node) openRelay(c *config.Config, pages http.Handler) (err error) {
 	if takesTokens(c) {
 		n.revocations.begin()
 	}
-	n.background = append(n.background, n.feeds.Run, n.views.Run)
+	n.background = append(n.background, n.feeds.Run, n.views.Run, n.member.watchAccess)
 	n.handleQuestions()
 	n.rebalance(c)
 	err = n.feeds.Join(n.member.Node, n.relay)

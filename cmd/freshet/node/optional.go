@@ -20,6 +20,7 @@ var (
 		CommitBatch(ctx context.Context, batch []ringbuf.Submission)
 		CommitSnapshot(ctx context.Context, topic, key string, events []ringbuf.Entry) (string, int, error)
 		RequireUpgraded(feature string) error
+		AwaitRevocations(ctx context.Context) error
 		CheckAlive() error
 		CheckOwners() error
 		Vouches(log string) bool

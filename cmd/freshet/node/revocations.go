@@ -46,6 +46,7 @@ type revocations struct {
 	// Guarded by mu.
 	mu     sync.Mutex
 	unread [][]byte // records
+	shown  uint64   // the sequence of the last record
 }
 
 func newRevocations(r *relay.Relay, m *membership, age time.Duration, log *slog.Logger) *revocations {
@@ -64,6 +65,7 @@ func (v *revocations) show(entries []agree.Entry) {
 	defer v.mu.Unlock()
 	for _, e := range entries {
 		v.unread = append(v.unread, bytes.Clone(e.Body)) // while the history is read, its memory is used again
+		v.shown = e.Seq
 	}
 	if len(entries) == 0 { // after a partition, the other side's log has survived, and is empty
 		v.unread = append(v.unread, nil)
@@ -76,6 +78,14 @@ func (v *revocations) show(entries []agree.Entry) {
 
 // run exchanges revocations with the other relays from begin until ctx ends.
 func (v *revocations) run(ctx context.Context) {
+	select {
+	case <-v.begun:
+		if v.catchUp(ctx) {
+			v.show(nil) // so that the log gets what it lacks
+		}
+	default: // the relay starts without tokens
+		close(v.member.hasRevocations)
+	}
 	select {
 	case <-v.begun:
 	case <-ctx.Done():
