@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"reflect"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -20,37 +19,33 @@ import (
 	"freshet/ringbuf"
 )
 
-// heap returns the bytes that are in use. Garbage made during a collection survives it, so heap
-// repeats while the timers of topics are firing.
-func heap() int {
-	runtime.GC() // the next one frees what finalizers held
-	var before, after runtime.MemStats
-	for range 100 {
-		runtime.ReadMemStats(&before)
-		runtime.GC()
-		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc < 64<<10 {
-			break
-		}
-	}
-	return int(after.HeapAlloc)
-}
-
 // A hundred thousand topics are taken. One more that is published to takes the place of one that is idle.
 func TestTopicsAreBounded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long")
 	}
+	runIsolated(t, testTopicsAreBounded)
+}
+
+func testTopicsAreBounded(t *testing.T) {
 	const most = 100_000
 	r := newTestSet(t, Config{})
+	synctest.Wait()
 	before := heap()
 	for i := range most {
 		mustPublish(t, r, fmt.Sprint("t/", i), sse.Event{Data: []byte("a goal, perhaps")})
 	}
-	each := (heap() - before) / most
-	t.Logf("%d bytes a topic of one event", each)
-	if each > 2400 {
-		t.Errorf("a topic of one event takes %d bytes", each)
+	wantAtMost := func(limit int, when string) {
+		synctest.Wait()
+		each := (heap() - before) / most
+		t.Logf("%d bytes a topic of one event, %s", each, when)
+		if each > limit {
+			t.Errorf("that is more than %d", limit)
+		}
 	}
+	wantAtMost(2400, "at first")
+	time.Sleep(15 * time.Second)
+	wantAtMost(2450, "once its timers have fired")
 
 	if mustPublish(t, r, "one/more", sse.Event{}); r.Len() > most {
 		t.Errorf("there are %d topics", r.Len())

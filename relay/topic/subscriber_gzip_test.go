@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"runtime"
 	"strconv"
 	"strings"
@@ -217,6 +216,10 @@ func TestGzipMemoryPerSubscriber(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long")
 	}
+	runIsolated(t, testGzipMemoryPerSubscriber)
+}
+
+func testGzipMemoryPerSubscriber(t *testing.T) {
 	const many = 10_000
 	r := newTestSet(t, Config{})
 	publishNumbers(t, r, "t", 1, 500)
@@ -224,6 +227,7 @@ func TestGzipMemoryPerSubscriber(t *testing.T) {
 	measure := func(join func() push.Body) float64 {
 		warm := join() // makes what all share
 		all := make([]push.Body, many)
+		synctest.Wait()
 		before := heap()
 		for i := range all {
 			all[i] = join()
@@ -238,17 +242,8 @@ func TestGzipMemoryPerSubscriber(t *testing.T) {
 		runtime.KeepAlive(all)
 		return each
 	}
-	most := func(join func() push.Body) (each float64) { // what earlier tests have left may be freed meanwhile, which lowers the figure
-		for range 5 {
-			each = max(each, measure(join))
-		}
-		return each
-	}
-	for now, before := heap(), math.MaxInt; now < before; now, before = heap(), now {
-		time.Sleep(50 * time.Millisecond)
-	}
-	plain := most(func() push.Body { return join(t, r, "t", last) })
-	zipped := most(func() push.Body { return joinGzip(t, r, "t", last) })
+	plain := measure(func() push.Body { return join(t, r, "t", last) })
+	zipped := measure(func() push.Body { return joinGzip(t, r, "t", last) })
 	t.Logf("%.1f bytes a subscriber, %.1f with gzip", plain, zipped)
 	const nextSizeClass = 16 // for the checksum
 	if zipped > (plain+nextSizeClass)*1.05 {
