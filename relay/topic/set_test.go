@@ -204,6 +204,27 @@ func TestTopicsAgeWhileAClientWasAway(t *testing.T) {
 	})
 }
 
+// The node keeps events for a day here, so only the resume itself can leave them out.
+func TestResumeRespectsTheAgeBeforeEviction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTestSet(t, Config{})
+		r.rules.Store(&ringbuf.Rules{Default: ringbuf.Rule{Limits: ringbuf.Limits{Age: time.Hour}}})
+		first := mustPublish(t, r, "t", sse.Event{Data: []byte("1")})
+		second := mustPublish(t, r, "t", sse.Event{Data: []byte("2")})
+		time.Sleep(time.Hour + time.Second)
+		publishNumbers(t, r, "t", 3, 3)
+		if n := r.events("t").Len(); n != 3 {
+			t.Fatalf("the log has %d of 3 events: this shows nothing", n)
+		}
+		for id, want := range map[string][]string{first: {"open 1", "gap evicted", "3"}, second: {"open 2", "3"}} {
+			s := join(t, r, "t", Start{After: id})
+			stream, _ := pull(s, 1<<20)
+			wantScript(t, stream, want...)
+			s.Close(nil)
+		}
+	})
+}
+
 // Publishers, subscribers, ends and sweeps at once: counts come out even.
 func TestTopicsTogether(t *testing.T) { synctest.Test(t, testTopicsTogether) }
 

@@ -312,3 +312,10 @@ func TestStoryAnHourOfFlapping(t *testing.T) {
 		}
 	})
 }
+
+func TestCursorBeatsAConfiguredLastEventID(t *testing.T) {
+	play(t, `feeds: [{url: "http://o/", topic: t, headers: {Last-Event-ID: earliest}}]`, func(s *stage) {
+		s.origin.WantRequest("earliest").Open().Events(1, 2).Cut()
+		s.origin.WantRequest("2").Open()
+	})
+}
