@@ -28,7 +28,7 @@ type arrival struct {
 	// Owned by the watcher.
 	headerBytes   int  // of the PROXY protocol's header
 	mayHaveHeader bool // it is a proxy's connection, and too little has come to tell
-	hasGreeted    bool // the ClientHello or the first line is complete
+	hasGreeted    bool // the ClientHello or the first line is complete, or the connection is refused
 }
 
 func newArrival(c *conn, l *listener) *arrival {
@@ -66,7 +66,6 @@ func (a *arrival) received(sent []byte) {
 	sent = sent[a.headerBytes:]
 	switch isSecure := a.listener.secure != nil; {
 	case !isSecure && hasFirstLine(sent):
-		a.hasGreeted = true
 		a.leaveFor(a.servePlain)
 	case isLong || isSecure && hasClientHello(sent):
 		a.hasGreeted = true
@@ -147,6 +146,7 @@ func (a *arrival) Start() { a.continueWith(a.shakeHands) }
 
 // leaveFor takes a connection that needs no key exchange out of the gate, unless it was dismissed.
 func (a *arrival) leaveFor(next func()) {
+	a.hasGreeted = true
 	if a.conn.gate().Leave(&a.ticket) != admission.Outside {
 		a.continueWith(next)
 	}
@@ -167,7 +167,7 @@ func (a *arrival) continueWith(next func()) {
 func (a *arrival) shakeHands() {
 	c := a.conn
 	multiplexed, err := c.negotiate(a.listener.secure)
-	wasDismissed := c.gate().Leave(&a.ticket) == admission.Outside
+	wasDismissed := c.gate().Finish(&a.ticket, err == nil) == admission.Outside
 	if !wasDismissed {
 		c.connect(multiplexed, err)
 	}

@@ -97,8 +97,10 @@ func (e *Engine) setup() {
 		e.requests = clients.NewQueue(e.Requests, e.WaitingBytes, e.AddressShare) // a handler may wait for its client as long as Stall
 		e.places = places{proxies: e.Proxies, quota: e.Places, reserve: e.Reserve}
 		queue := admission.Config{Silence: e.Handshake, Wait: longestWait, Known: e.Reserve.Addresses()}
-		e.gate = gate.New(queue, admission.Limits{Handshakes: e.Handshakes, AddressShare: e.AddressShare})
 		e.guestGate = gate.New(queue, admission.Limits{Handshakes: math.MaxInt, AddressShare: 1}) // the reserve bounds them
+
+		queue.SeesDepartures = true // not for guests, whose places expire before a long wait ends
+		e.gate = gate.New(queue, admission.Limits{Handshakes: e.Handshakes, AddressShare: e.AddressShare})
 		e.requestBase, e.cancelBase = context.WithCancelCause(context.Background())
 		e.lastAnswers = cmp.Or(e.lastAnswers, 100*time.Millisecond)
 		e.keepAlive, e.endKeeping = context.WithCancel(context.Background())

@@ -10,11 +10,12 @@
 //
 // # Order
 //
-// A line is first come, first served while its oldest waiter has waited for less than a second.
-// Otherwise the newest goes first, since it has the most patience left. Most waiters share one line.
+// A line is first come, first served while its oldest waiter has waited for less than five seconds.
+// Otherwise the newest goes first, since it has the most patience left. The bound is one second while
+// many waiters give up, and where that cannot be seen (patience.go). Most waiters share one line.
 // Some addresses have their own, and take turns round-robin in three groups (order.go):
 //
-//   - Those that have published go first.
+//   - Those that have published go first, but not twice in a row. A crowd can share their address.
 //   - Those of mirrors and health checks get every tenth turn. Anybody can check health.
 //   - Those that are at their quota, or have many waiters, alternate with the shared line. There, one
 //     address that connects fast enough would always be the newest, and keep everybody else out.

@@ -65,7 +65,12 @@ type model struct {
 	now      time.Duration
 	events   events
 	admitted int
-	paid     int // key exchanges
+	paid     int           // key exchanges
+	longest  time.Duration // from a viewer's first attempt to its admission
+}
+
+func (s scenario) arrivalOf(viewer int) time.Duration {
+	return s.ramp * time.Duration(viewer) / time.Duration(s.viewers)
 }
 
 func (m *model) after(d time.Duration, do func()) { heap.Push(&m.events, event{m.now + d, do}) }
@@ -91,7 +96,7 @@ func (m *model) connect(viewer int, backoff time.Duration) {
 	}
 	m.queue.Hello(&a.Ticket, m.now)
 	m.after(m.patience, func() {
-		if m.queue.Leave(&a.Ticket) != Outside {
+		if m.queue.Finish(&a.Ticket, false, m.now) != Outside {
 			a.retry()
 		}
 	})
@@ -132,8 +137,9 @@ func (a *attempt) Start() {
 		roundTrip = m.far
 	}
 	m.after(roundTrip, func() {
-		if m.queue.Leave(&a.Ticket) != Outside {
+		if m.queue.Finish(&a.Ticket, true, m.now) != Outside {
 			m.admitted++
+			m.longest = max(m.longest, m.now-m.arrivalOf(a.viewer))
 		}
 	})
 }
@@ -160,11 +166,11 @@ func (m *model) step() {
 
 // play checks that admission keeps 0.8 of its rate to the end, and that memory is bounded. Viewers
 // who have given up are away for a while, so it may fall behind by one retry.
-func play(t rapid.TB, s scenario) {
+func play(t rapid.TB, s scenario) *model {
 	m := &model{scenario: s, random: rand.New(rand.NewPCG(1, 2))}
-	m.queue = New(Config{Silence: 10 * time.Second, Wait: 30 * time.Second}, s.limits)
+	m.queue = New(Config{Silence: 10 * time.Second, Wait: 30 * time.Second, SeesDepartures: true}, s.limits)
 	for i := range s.viewers {
-		m.after(s.ramp*time.Duration(i)/time.Duration(s.viewers), func() { m.connect(i, 2*time.Second) })
+		m.after(s.arrivalOf(i), func() { m.connect(i, 2*time.Second) })
 	}
 	if s.silentPerSecond > 0 {
 		m.connectSilently()
@@ -186,6 +192,7 @@ func play(t rapid.TB, s scenario) {
 		t.Fatalf("a closed queue has %d clients: %+v", len(q.clients), s)
 	}
 	t.Logf("%d got in within %v, with %d key exchanges", m.admitted, m.now, m.paid)
+	return m
 }
 
 func TestAdmissionNeverStalls(t *testing.T) {
@@ -224,4 +231,21 @@ func TestAMillionViewersGetIn(t *testing.T) {
 		slowPercent: 30, near: 50 * time.Millisecond, far: 1200 * time.Millisecond,
 		cores: 4, keyExchange: 600 * time.Microsecond, limits: Limits{Handshakes: 16384, AddressShare: 0.1},
 	})
+}
+
+// Oldest first starves nobody in a slight overload, but would compute for impatient clients as they leave.
+func TestOrderSuitsPatientAndImpatientCrowds(t *testing.T) {
+	s := scenario{
+		viewers: 5300, ramp: 50 * time.Second, near: 500 * time.Millisecond, patience: 30 * time.Second,
+		cores: 1, keyExchange: 10*time.Millisecond - otherCost, limits: Limits{Handshakes: 512, AddressShare: 1},
+	}
+	if m := play(t, s); m.longest > 4*time.Second {
+		t.Errorf("with 6%% too many arrivals, a viewer waited for %v", m.longest)
+	}
+	s.patience = 3 * time.Second
+	for _, s.ramp = range []time.Duration{5 * time.Second, 25 * time.Second, 45 * time.Second} {
+		if m := play(t, s); m.paid > s.viewers*105/100 {
+			t.Errorf("%d key exchanges for %d impatient viewers in %v", m.paid, s.viewers, s.ramp)
+		}
+	}
 }

@@ -2,12 +2,8 @@ package admission
 
 import "time"
 
-const (
-	// shortWait is how long the oldest waiter may have waited before the newest goes first.
-	shortWait = time.Second
-	// recurringEvery is how often it is the turn of mirrors and health checks while others wait.
-	recurringEvery = 10
-)
+// recurringEvery is how often it is the turn of mirrors and health checks while others wait.
+const recurringEvery = 10
 
 // order holds the waiters that may start, and whose turn it is.
 type order struct {
@@ -16,8 +12,9 @@ type order struct {
 	// The groups of addresses with lines of their own. The first of a group is next.
 	publishers, recurring, crowded list[client]
 
-	untilRecurring int  // turns of others
-	crowdedIsNext  bool // and not the shared line
+	untilRecurring   int  // turns of others
+	crowdedIsNext    bool // and not the shared line
+	publisherWasLast bool
 }
 
 func (o *order) groupOf(rank Rank) *list[client] {
@@ -49,19 +46,23 @@ func (q *Queue) joinLine(t *Ticket) {
 // takeTurn returns the waiter to start next, or nil.
 func (q *Queue) takeTurn(now time.Duration) *Ticket {
 	o := &q.order
-	if o.publishers.len > 0 {
-		return nextOfGroup(&o.publishers, now)
-	}
 	shared := q.nextShared(now)
 	viewersWait := shared != nil || o.crowded.len > 0
+	othersWait := viewersWait || o.recurring.len > 0
+	if o.publishers.len > 0 && (!o.publisherWasLast || !othersWait) {
+		o.publisherWasLast = true
+		o.untilRecurring = max(0, o.untilRecurring-1)
+		return q.nextOfGroup(&o.publishers, now)
+	}
+	o.publisherWasLast = false
 	if o.recurring.len > 0 && (o.untilRecurring == 0 || !viewersWait) {
 		o.untilRecurring = recurringEvery - 1
-		return nextOfGroup(&o.recurring, now)
+		return q.nextOfGroup(&o.recurring, now)
 	}
 	o.untilRecurring = max(0, o.untilRecurring-1)
 	if o.crowded.len > 0 && (o.crowdedIsNext || shared == nil) {
 		o.crowdedIsNext = false
-		return nextOfGroup(&o.crowded, now)
+		return q.nextOfGroup(&o.crowded, now)
 	}
 	o.crowdedIsNext = true
 	return shared
@@ -71,7 +72,7 @@ func (q *Queue) takeTurn(now time.Duration) *Ticket {
 // addresses have reached their quotas to their own lines.
 func (q *Queue) nextShared(now time.Duration) *Ticket {
 	for q.order.shared.len > 0 {
-		t := nextOfLine(&q.order.shared, now)
+		t := q.nextOfLine(&q.order.shared, now)
 		if !q.isAtQuota(t.client) {
 			return t
 		}
@@ -80,14 +81,14 @@ func (q *Queue) nextShared(now time.Duration) *Ticket {
 	return nil
 }
 
-func nextOfGroup(group *list[client], now time.Duration) *Ticket {
+func (q *Queue) nextOfGroup(group *list[client], now time.Duration) *Ticket {
 	c := group.first()
 	group.pushBack(&c.inGroup)
-	return nextOfLine(&c.line, now)
+	return q.nextOfLine(&c.line, now)
 }
 
-func nextOfLine(line *list[Ticket], now time.Duration) *Ticket {
-	if oldest(line, shortWait, now) != nil {
+func (q *Queue) nextOfLine(line *list[Ticket], now time.Duration) *Ticket {
+	if oldest(line, q.tolerableWait(now), now) != nil {
 		return line.back.value
 	}
 	return line.first()

@@ -11,6 +11,10 @@ type Config struct {
 	Silence time.Duration // for a complete ClientHello
 	Wait    time.Duration // from there to the key exchange
 	Known   *Known        // nil = all addresses are unknown
+
+	// SeesDepartures says that the caller reports who gives up, with Abandon and Finish. Only then
+	// is it safe to serve a line oldest first for more than a second.
+	SeesDepartures bool
 }
 
 // Limits are the settings that a reload can change.
@@ -38,6 +42,7 @@ type Queue struct {
 	atQuota list[client]
 
 	order     order
+	patience  patience
 	budget    budget
 	decisions []Decision
 }
@@ -93,9 +98,18 @@ func (q *Queue) Hello(t *Ticket, now time.Duration) {
 
 // Abandon is Leave for a client that has closed its side. It leaves a handshake in progress alone,
 // which may have all that it needs.
-func (q *Queue) Abandon(t *Ticket) Stage {
+func (q *Queue) Abandon(t *Ticket, now time.Duration) Stage {
 	if t.stage == Shaking {
 		return Shaking
+	}
+	return q.Finish(t, false, now)
+}
+
+// Finish is Leave at the end of a handshake. One that fails counts as given up: a client that is
+// started just before its timeout leaves during the handshake, and not from the line.
+func (q *Queue) Finish(t *Ticket, isServed bool, now time.Duration) Stage {
+	if t.hasWaitedLong(now) {
+		q.patience.learn(isServed, now)
 	}
 	return q.Leave(t)
 }
@@ -142,6 +156,7 @@ func (q *Queue) Ready(now time.Duration) bool {
 func (q *Queue) isFull() bool { return q.shaking.len >= q.limits.Handshakes }
 
 func (q *Queue) start(t *Ticket, now time.Duration) {
+	t.startedLate = t.hasWaitedLong(now)
 	t.stage, t.since = Shaking, now
 	q.shaking.pushBack(&t.inStage)
 	t.client.shaking.pushBack(&t.inLine)

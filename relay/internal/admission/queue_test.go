@@ -118,6 +118,39 @@ func TestPublishersGoFirstAndHealthChecksGetATenth(t *testing.T) {
 	s.wantStarts(flood[1], viewers[18], viewers[19], flood[2], flood[3], nil)
 }
 
+func TestCrowdAtAPublishersAddressGetsEverySecondTurn(t *testing.T) {
+	s := newScript(t, 1000, 1)
+	s.known.NotePublisher(host(1))
+	s.known.NotePublisher(host(2))
+	others, crowd, publisher := s.greetMany(host(3), 3), s.greetMany(host(1), 4), s.greet(host(2))
+	s.wantStarts(crowd[0], others[0], publisher, others[1], crowd[1], others[2], crowd[2], crowd[3], nil)
+}
+
+func TestOldestFirstForFiveSecondsUnlessManyGiveUp(t *testing.T) {
+	s := newScript(t, 1000, 1)
+	s.config.SeesDepartures = true
+	line := s.greetMany(host(1), 120)
+	s.now += 4 * time.Second
+	for i, p := range line[:100] { // a tenth is not many
+		s.wantStarts(p)
+		s.Finish(&p.Ticket, i%10 > 0, s.now)
+	}
+	for _, p := range line[100:118] {
+		s.Abandon(&p.Ticket, s.now)
+	}
+	s.wantStarts(line[119], line[118])
+
+	s.now += impatientFor
+	for _, p := range s.greetMany(host(1), 100) { // the wait is not why these leave
+		s.Abandon(&p.Ticket, s.now)
+	}
+	line = s.greetMany(host(1), 3)
+	s.now += 4 * time.Second
+	s.wantStarts(line[0])
+	s.now += time.Second
+	s.wantStarts(line[2], line[1])
+}
+
 func TestPublisherOnLoopbackGivesProxiesNoRank(t *testing.T) {
 	var known Known
 	known.NotePublisher(netip.MustParsePrefix("::/64"))

@@ -11,6 +11,8 @@ type Ticket struct {
 	client  *client
 	inStage node[Ticket] // among all tickets of its stage, oldest first
 	inLine  node[Ticket] // in a list of its client, or in the shared line
+
+	startedLate bool // its handshake began after at least shortWait
 }
 
 // A Conn carries out the decisions about its Ticket. A Queue never calls it.

@@ -105,7 +105,12 @@ func (g *Gate) Leave(t *admission.Ticket) (was admission.Stage) {
 }
 
 func (g *Gate) Abandon(t *admission.Ticket) (was admission.Stage) {
-	g.update(func(time.Duration) { was = g.queue.Abandon(t) })
+	g.update(func(now time.Duration) { was = g.queue.Abandon(t, now) })
+	return was
+}
+
+func (g *Gate) Finish(t *admission.Ticket, isServed bool) (was admission.Stage) {
+	g.update(func(now time.Duration) { was = g.queue.Finish(t, isServed, now) })
 	return was
 }
 

@@ -1,0 +1,53 @@
+package admission
+
+import "time"
+
+const (
+	// shortWait is a wait that every client tolerates.
+	shortWait = time.Second
+	// longWait is one that most do. Oldest first, it absorbs a slight overload without starving anybody.
+	longWait = 5 * time.Second
+
+	// impatientShare is the part of the long waiters that must give up to change the order. Some
+	// always leave, for reasons of their own.
+	impatientShare = 0.25
+	// patienceSamples is about how many waiters that share is taken over.
+	patienceSamples = 32
+	// impatientFor covers the backoff of those who have given up, since they return as impatient.
+	impatientFor = 30 * time.Second
+)
+
+// patience learns from those that have waited for more than shortWait whether clients put up with it.
+type patience struct {
+	gaveUp         float64 // their share, as a moving average
+	impatientUntil time.Duration
+}
+
+func (p *patience) learn(isServed bool, now time.Duration) {
+	p.gaveUp -= p.gaveUp / patienceSamples
+	if !isServed {
+		p.gaveUp += 1.0 / patienceSamples
+	}
+	if p.gaveUp >= impatientShare {
+		*p = patience{impatientUntil: now + impatientFor}
+	}
+}
+
+// tolerableWait returns how long the oldest waiter of a line may have waited before the newest goes first.
+func (q *Queue) tolerableWait(now time.Duration) time.Duration {
+	if !q.config.SeesDepartures || now < q.patience.impatientUntil {
+		return shortWait
+	}
+	return longWait
+}
+
+// hasWaitedLong reports whether t's time in line, so far or in all, is at least shortWait.
+func (t *Ticket) hasWaitedLong(now time.Duration) bool {
+	switch t.stage {
+	case Waiting:
+		return now-t.since >= shortWait
+	case Shaking:
+		return t.startedLate
+	}
+	return false
+}
