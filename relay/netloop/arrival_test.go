@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"runtime"
 	"strings"
 	"sync"
@@ -111,6 +112,7 @@ func serveStalled(t testing.TB, e *Engine) *stalledSite {
 
 func (s *stalledSite) connect(sent []byte) net.Conn {
 	nc := dial(s.t, s.address)
+	_ = nc.SetDeadline(time.Now().Add(time.Minute))
 	if _, err := nc.Write(sent); err != nil {
 		s.t.Fatal(err)
 	}
@@ -162,8 +164,8 @@ func TestOldestWaiterGivesWayAtTheLimitOfConnections(t *testing.T) {
 		second := s.connect(s.hello)
 		s.wantWaiting(2)
 		newest := s.connect(s.hello)
-		if n, _ := oldest.Read(make([]byte, 1)); n > 0 {
-			t.Error("the oldest got a response")
+		if n, err := oldest.Read(make([]byte, 1)); n > 0 || os.IsTimeout(err) {
+			t.Fatalf("the oldest read %d bytes and %v, want it closed", n, err)
 		}
 		s.resume()
 		wantServerHello(t, second)

@@ -11,7 +11,7 @@ type watch struct {
 	stopped chan struct{} // closed when the goroutine has ended; nil = there is none
 }
 
-// watchInGoroutine is for systems without epoll, and connections without a descriptor. It leaves
+// watchInGoroutine is for systems without epoll, and connections where a peek fails. It leaves
 // what it reads in conn.prefix.
 func (a *arrival) watchInGoroutine() {
 	c := a.conn

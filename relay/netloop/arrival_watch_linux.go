@@ -2,6 +2,7 @@ package netloop
 
 import (
 	"context"
+	"net"
 	"os"
 	"sync"
 	"syscall"
@@ -53,6 +54,12 @@ func (w *watcher) report(event unix.EpollEvent, buffer []byte) {
 	if a == nil {
 		return
 	}
+	// A peek ends at TCP urgent data, with which apps against web filters split a ClientHello.
+	if event.Events&unix.EPOLLPRI != 0 && !a.hasGreeted {
+		w.remove(a)
+		a.watchInGoroutine()
+		return
+	}
 	hasEnded := event.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0
 	// Without TLS, a client may close its side after the request, and still read the response.
 	canBeServed := !hasEnded || a.listener.secure == nil
@@ -70,19 +77,28 @@ func (w *watcher) report(event unix.EpollEvent, buffer []byte) {
 
 // add begins to watch a, and reports whether it can.
 func (w *watcher) add(a *arrival) bool {
-	if w.file == nil {
+	if w.file == nil || !isBareSocket(a.socket) {
 		return false
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lastID++
-	event := unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET, Fd: w.lastID}
+	event := unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLPRI | unix.EPOLLRDHUP | unix.EPOLLET, Fd: w.lastID}
 	if !w.control(unix.EPOLL_CTL_ADD, a, &event) {
 		return false
 	}
 	a.watch.id = w.lastID
 	w.arrivals[a.watch.id] = a
 	return true
+}
+
+// isBareSocket reports whether all unread bytes are in the kernel. A wrapper may have read ahead.
+func isBareSocket(nc net.Conn) bool {
+	switch nc.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		return true
+	}
+	return false
 }
 
 // remove ends the watch of a, if there is one.
