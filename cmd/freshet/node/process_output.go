@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -36,7 +37,7 @@ func (p Process) openOutput(c config.Log, level slog.Leveler) *output {
 	limit := int(min(memlimit.OfProcess(p.Config.Environ)/logShare, maxLogQueue))
 	o := &output{
 		stdout:      logqueue.Queue{Out: p.Stdout, Limit: limit},
-		stderr:      logqueue.Queue{Out: p.Stderr, Limit: limit},
+		stderr:      logqueue.Queue{Out: p.Stderr, Limit: limit, IsEssential: isRequestLine},
 		brokenPipes: make(chan os.Signal, 1),
 	}
 	o.log = newLog(c, level, &o.stderr)
@@ -45,6 +46,12 @@ func (p Process) openOutput(c config.Log, level slog.Leveler) *output {
 	}
 	signal.Notify(o.brokenPipes, syscall.SIGPIPE)
 	return o
+}
+
+// isRequestLine recognizes the lines that report usage, in either format. Operators bill from them,
+// and at the exit nothing could report their loss.
+func isRequestLine(line []byte) bool {
+	return bytes.Contains(line, []byte(" msg=request ")) || bytes.Contains(line, []byte(`"msg":"request"`))
 }
 
 // printReady prints the ready line, after the warnings of the start.

@@ -22,6 +22,8 @@ type Queue struct {
 	Limit int // bytes that may wait; further lines are dropped
 	// Report is called when Out takes lines again after some were dropped. It may call Write. Nil: none.
 	Report func(dropped uint64)
+	// IsEssential reports whether Flush should wait for these lines even if the reader stalls. Nil: for none.
+	IsEssential func(lines []byte) bool
 
 	// Guarded by mu.
 	mu       sync.Mutex
@@ -31,6 +33,9 @@ type Queue struct {
 	writes   uint64        // calls of Out.Write that have returned
 	dropped  uint64        // lines
 	reported uint64        // of dropped
+
+	begun     uint64 // batches so far; each takes one write
+	essential uint64 // the number of the last batch with an essential line, from 1
 }
 
 // Write queues whole lines, or drops them. It never fails.
@@ -44,7 +49,11 @@ func (q *Queue) Write(lines []byte) (int, error) {
 	last := len(q.batches) - 1
 	if last < 0 || len(q.batches[last])+len(lines) > batchSize {
 		q.batches = append(q.batches, nil)
+		q.begun++
 		last++
+	}
+	if q.IsEssential != nil && q.IsEssential(lines) {
+		q.essential = q.begun
 	}
 	grown := append(q.batches[last], lines...)
 	q.size += cap(grown) - cap(q.batches[last])
@@ -114,7 +123,8 @@ func (q *Queue) Dropped() uint64 {
 // stalledAfter is how long Flush waits for a reader that takes nothing.
 const stalledAfter = 2 * time.Second
 
-// Flush returns when nothing waits, when the reader has stalled, or after the timeout.
+// Flush returns when nothing waits, or after the timeout. Unless an essential line waits, it also
+// returns when the reader has stalled.
 func (q *Queue) Flush(timeout time.Duration) {
 	deadline := time.After(timeout)
 	drained, before := q.progress()
@@ -130,7 +140,7 @@ func (q *Queue) Flush(timeout time.Duration) {
 		case <-time.After(stalledAfter):
 		}
 		_, writes := q.progress()
-		if writes == before {
+		if writes == before && !q.hasEssential() {
 			return
 		}
 		before = writes
@@ -141,4 +151,10 @@ func (q *Queue) progress() (drained <-chan struct{}, writes uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.drained, q.writes
+}
+
+func (q *Queue) hasEssential() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.writes < q.essential
 }
