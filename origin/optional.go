@@ -153,6 +153,7 @@ type reader struct {
 	waits     waitingReader
 	steps     steppingReader
 	pages     pagingReader
+	links     linkingReader
 	recording replayingReader
 	sender    sendingReader
 	duplex    duplexReader
@@ -167,6 +168,7 @@ func readerOf(r Reader) reader {
 	o.waits, _ = r.(waitingReader)
 	o.steps, _ = r.(steppingReader)
 	o.pages, _ = r.(pagingReader)
+	o.links, _ = r.(linkingReader)
 	o.recording, _ = r.(replayingReader)
 	o.sender, _ = r.(sendingReader)
 	o.duplex, _ = r.(duplexReader)
@@ -221,6 +223,11 @@ type pagingReader interface {
 	Page(ctx context.Context, base, link string) (address string, body []byte, err error)
 }
 
+type linkingReader interface {
+	// lacksNextPage reports whether the last page that was read has a Link to one that was not.
+	lacksNextPage() bool
+}
+
 type replayingReader interface {
 	// Fetched returns the response to the next fetch, in place of the network.
 	Fetched(ctx context.Context) (body []byte, err error)
@@ -259,4 +266,15 @@ type fetchingInterpreter interface {
 type snapshotInterpreter interface {
 	// SetSnapshotURL says that the only message is the response to that URL, and so about all topics of the feed.
 	SetSnapshotURL(url string)
+}
+
+type pagingInterpreter interface {
+	// SawLastPage reports whether the program has said that no page follows the one that it read last.
+	SawLastPage() bool
+}
+
+// sawLastPage takes any Interpreter, or nil.
+func sawLastPage(i Interpreter) bool {
+	paging, ok := i.(pagingInterpreter)
+	return ok && paging.SawLastPage()
 }

@@ -206,6 +206,7 @@ func (p *pull) applyPoll(ctx context.Context, outputs []Output) error {
 	failed := len(items) == 0 && unusable != nil // unlike an empty list
 	if !failed {
 		p.caller.session.Worked()
+		p.explainTruncatedPoll(outputs)
 	}
 	var later []Output // what must follow the items
 	changes, scope := p.source.Transform != nil || p.source.Updates != "", pollScope{whole: true}

@@ -46,7 +46,7 @@ type repair struct {
 	response *response // it counts, and is not committed yet; nil = none
 
 	stage       repairStage
-	committed   int    // responses since the last loss
+	committed   int    // responses since the last loss; a skipped recheck counts too
 	round       uint64 // of the last gap that outdated no value
 	isApplying  bool
 	isResending bool // repeats are being published again; see yieldToResponse

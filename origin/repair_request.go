@@ -184,11 +184,31 @@ func (p *pull) takeResult(result response) {
 		r.response, r.failures = &result, 0
 	case r.failures == 0 && result.request.retries(result.err): // the login had expired
 		r.failures, r.dueAt = 1, time.Now()
+	case r.isAtEarlyRecheck() && isClientError(result.err):
+		r.skipEarlyRecheck()
+		p.noteFailedRequest(result.err)
 	default:
 		r.dueAt = r.beganAt.Add(min(requestInterval<<min(r.failures, 8), maxRequestInterval))
 		r.failures++
 		p.noteFailedRequest(result.err)
 	}
+}
+
+func (r *repair) isAtEarlyRecheck() bool { return r.stage == rechecking && r.committed == 1 }
+
+// skipEarlyRecheck goes on to the late one. Repeats would spend the quota that the next gap's request needs.
+func (r *repair) skipEarlyRecheck() {
+	r.committed++
+	r.failures, r.dueAt = 0, r.beganAt.Add(recheckAfter-earlyRecheckAfter)
+}
+
+// isClientError reports whether a request, or that for a further page, got a 4xx.
+func isClientError(err error) bool {
+	if side, ok := errors.AsType[*sideError](err); ok {
+		err = side.err
+	}
+	status, ok := errors.AsType[*StatusError](err)
+	return ok && status.Status/100 == 4
 }
 
 func (p *pull) noteFailedRequest(err error) {
@@ -242,8 +262,9 @@ func (s *Source) loadSnapshot(ctx context.Context, r Request) response {
 	result.header = lastHeader
 	pages := pageTrail{first: r.URL, bytes: len(body), maxBytes: s.MaxMessage}
 	nextPage := func(base, link string) (string, []byte, error) { return pages.follow(base, link, get) }
-	result.outputs, result.err = s.interpretSnapshot(trimBody(body), nextPage)
-	result.isTruncated = pages.lacksNext(lastHeader)
+	interpreter := s.startSnapshotTransform()
+	result.outputs, result.err = s.interpretSnapshot(interpreter, trimBody(body), nextPage)
+	result.isTruncated = pages.lacksNext(lastHeader) && !sawLastPage(interpreter)
 	return result
 }
 
@@ -263,12 +284,12 @@ func ageOf(h http.Header) time.Duration {
 }
 
 // interpretSnapshot returns the outputs of a response. One that says nothing certain about the state is an error.
-func (s *Source) interpretSnapshot(body []byte, nextPage PageFunc) (outputs []Output, err error) {
+func (s *Source) interpretSnapshot(interpreter Interpreter, body []byte, nextPage PageFunc) (outputs []Output, err error) {
 	isList := true // so that no item means no key
-	if s.Transform == nil {
+	if interpreter == nil {
 		outputs, err = s.mapSnapshot(body)
 	} else {
-		outputs, err = s.transformSnapshot(body, nextPage)
+		outputs, err = transformSnapshot(interpreter, body, nextPage)
 		isList = false
 	}
 	if err != nil {
@@ -317,12 +338,20 @@ func (s *Source) mapSnapshot(body []byte) (outputs []Output, err error) {
 	return outputs, err
 }
 
-// transformSnapshot uses an Interpreter of its own, since the connection's may be in the middle of a message.
-func (s *Source) transformSnapshot(body []byte, nextPage PageFunc) ([]Output, error) {
+// startSnapshotTransform returns an Interpreter for one response, since the connection's may be in the
+// middle of a message. It is nil without a Transform.
+func (s *Source) startSnapshotTransform() Interpreter {
+	if s.Transform == nil {
+		return nil
+	}
 	interpreter := s.Transform.Start(s.Topic)
 	if snapshots, ok := interpreter.(snapshotInterpreter); ok {
 		snapshots.SetSnapshotURL(s.SnapshotURL)
 	}
+	return interpreter
+}
+
+func transformSnapshot(interpreter Interpreter, body []byte, nextPage PageFunc) ([]Output, error) {
 	outputs, err := interpreter.Interpret(nil, sse.Event{Data: body}, "", nextPage)
 	if err != nil {
 		return nil, &transformError{err}

@@ -13,7 +13,8 @@ import (
 // keys that it omits, so they stay, and need the mark of an ordinary gap.
 
 var errTruncated = errors.New("the response's Link names a next page that is not followed: " +
-	"follow it with {next} in a transform, or ask for all items on one page")
+	"follow it with {next: URL} in a transform, or ask for all items on one page; " +
+	"if this page is the last, output {next: false} in a transform")
 
 // omitsHeldKeys reports whether the response is truncated, and may lack one of the feed's keys in a lost topic.
 func (p *pull) omitsHeldKeys(ctx context.Context) bool {

@@ -45,6 +45,8 @@ type poller struct {
 	tag, tagged string // the ETag of response, and the URL that it is for
 
 	pages pageTrail // of response
+
+	firstLinks, lastLinks []string // the Link headers of its first page, and of the last that was read
 }
 
 // Next returns the previous body again after a 304, since the topics may have lost state meanwhile.
@@ -66,6 +68,7 @@ func (p *poller) Next(ctx context.Context) ([]sse.Event, error) {
 		}
 	}
 	p.returned = true
+	p.lastLinks = p.firstLinks
 	p.pages = pageTrail{first: p.request.URL, maxBytes: p.request.MaxMessage}
 	for _, m := range p.response {
 		p.pages.bytes += len(m.Data)
@@ -95,6 +98,7 @@ func (p *poller) fetch(ctx context.Context) error {
 		return notStreamError("the response to a poll is not one JSON value")
 	}
 	p.response, p.tag, p.tagged = []sse.Event{{Data: body}}, header.Get("ETag"), p.request.URL
+	p.firstLinks = header["Link"]
 	return nil
 }
 
@@ -153,10 +157,13 @@ func (p *poller) renew(ctx context.Context) error {
 // Page is the PageFunc of the response that Next has returned.
 func (p *poller) Page(ctx context.Context, base, link string) (address string, body []byte, err error) {
 	return p.pages.follow(base, link, func(address string, limit int) ([]byte, error) {
-		body, _, err := p.get(ctx, address, limit)
+		body, header, err := p.get(ctx, address, limit)
+		p.lastLinks = header["Link"]
 		return body, err
 	})
 }
+
+func (p *poller) lacksNextPage() bool { return p.pages.lacksNext(http.Header{"Link": p.lastLinks}) }
 
 // postpone obeys the Retry-After of a successful response.
 func (p *poller) postpone(wait time.Duration) {

@@ -246,3 +246,35 @@ func TestAnotherSpellingIsNoSignOfACache(t *testing.T) {
 		s.WantState("t", value("b1"), value("c1"), value("a1"))
 	})
 }
+
+// Repeats would spend the provider's quota. The gap's own request and the late recheck are worth that.
+func TestOnlyTheEarlyRecheckIsGivenUpAfterA4xx(t *testing.T) {
+	for status, next := range map[int]time.Duration{429: 27 * time.Second, 403: 27 * time.Second, 503: 5 * time.Second} {
+		play(t, boardFeed(keyedBoard+", idle_timeout: 1h"), func(s *stage) {
+			s.origin.WantRequest("").Open()
+			s.WantSnapshotRequest(0).Status(status)
+			s.WantSnapshotRequest(5 * time.Second).Serve(board("a1"))
+			s.WantSnapshotRequest(5 * time.Second).Status(status)
+			request := s.WantSnapshotRequest(next)
+			if status >= 500 {
+				request.Serve(board("a1"))
+				request = s.WantSnapshotRequest(27 * time.Second)
+			}
+			request.Status(status)
+			s.WantSnapshotRequest(5 * time.Second).Serve(board("a2"))
+			s.WantState("t", value("a2"))
+			s.origin.WantNone(5 * time.Minute)
+		})
+	}
+}
+
+func TestEarlyRecheckIsGivenUpAfterA4xxOfAFurtherPage(t *testing.T) {
+	const program = `topic: t, transform: 'select($url) | (.all[] | {key: .k, data: .}), (select(.next) | {next})'`
+	play(t, boardFeed(program+", idle_timeout: 1h"), func(s *stage) {
+		s.origin.WantRequest("").Open()
+		s.WantSnapshotRequest(0).Serve(board("a1"))
+		s.WantSnapshotRequest(5 * time.Second).Serve(`{"next":"?page=2","all":[]}`)
+		s.origin.WantRequest("").Status(429)
+		s.WantSnapshotRequest(27 * time.Second).Serve(board("a1"))
+	})
+}

@@ -74,3 +74,46 @@ func TestTransformFollowsThePagesOfAResponse(t *testing.T) {
 		})
 	}
 }
+
+func TestTransformSaysThatAPageIsTheLast(t *testing.T) {
+	for output, c := range map[string]struct {
+		state  []string
+		logged string
+	}{
+		"{next: false}": {[]string{value("a2")}, ""},
+		"empty":         {[]string{"partial", value("b1"), value("c1"), value("a2")}, "output {next: false}"},
+		"{next: .typo}": {[]string{"partial", value("a1"), value("b1"), value("c1")}, "next must be a string"},
+	} {
+		program := `topic: t, transform: 'select($url) | (.all[] | {key: .k, data: .}), (select(.all | length < 3) | ` + output + `)'`
+		play(t, boardFeed(program), func(s *stage) {
+			p, _ := s.loadBoard()
+			s.reconnect(p)
+			s.WantSnapshotRequest(0).Serve(board("a2"), "Link", linkToPage2)
+			s.WantState("t", c.state...)
+			s.WantLogged(c.logged, true)
+		})
+	}
+}
+
+func TestPollThatReplacesTheStateWarnsOnceOfFurtherPages(t *testing.T) {
+	const items = `transform: '(.all[] | {key: .k, data: .})`
+	for settings, want := range map[string]int{
+		`each: all, event_key: "{k}"`: 1,
+		`idle_timeout: 1m`:            1, // without a mapping
+		items + `'`:                   1,
+		items + `, {next: false}'`:    0,
+		items + `, (select(.all[0].k == "a") | {next: "?after=a"})'`: 0,
+		`each: all, event_key: "{k}", updates: merge`:                0,
+		`each: all`: 0,
+	} {
+		play(t, `feeds: [{url: "http://o/all", poll: 5s, topic: t, `+settings+`}]`, func(s *stage) {
+			for range 3 {
+				s.origin.WantRequest("").Serve(board("a1"), "Link", linkToPage2)
+				s.origin.WantRequest("").Serve(board("b1"))
+			}
+			if got := strings.Count(s.log.String(), "poll had further pages"); got != want {
+				s.t.Errorf("%s: %d warnings, want %d", settings, got, want)
+			}
+		})
+	}
+}

@@ -80,6 +80,8 @@ type interpreter struct {
 	address  string // of the current page; "" = the first
 	hasPages bool
 	fetches  []string // all that the program has asked for
+
+	isLastPage bool // the program has output {next: false} for the current page
 }
 
 // SetFetch gives the interpreter the means to obey {fetch: URL}.
@@ -87,6 +89,9 @@ func (in *interpreter) SetFetch(fetch func(link string) ([]byte, error)) { in.fe
 
 // SetSnapshotURL gives the only message a $url.
 func (in *interpreter) SetSnapshotURL(url string) { in.snapshotURL = url }
+
+// SawLastPage reports whether the program has output {next: false} for the page that it read last.
+func (in *interpreter) SawLastPage() bool { return in.isLastPage }
 
 // A skippedFetch is the error of a fetch without which the message still takes effect.
 type skippedFetch interface {
@@ -101,6 +106,7 @@ func (in *interpreter) Memory() map[string]any { return in.memory.members }
 var _ interface {
 	SetFetch(fetch func(link string) ([]byte, error))
 	SetSnapshotURL(url string)
+	SawLastPage() bool
 	Memory() map[string]any
 } = (*interpreter)(nil)
 
@@ -113,7 +119,7 @@ func (in *interpreter) Interpret(dst []origin.Output, m sse.Event, cursor string
 	in.begin(dst)
 	in.Topic = cmp.Or(in.feedTopic, m.Topic)
 	in.snapshot, in.sent, in.pages, in.address, in.hasPages = false, 0, nil, "", nextPage != nil
-	in.fetches = nil
+	in.fetches, in.isLastPage = nil, false
 	variables := [...]any{nil, in.memory.members, nil, nil}
 	if cursor != "" {
 		variables[2] = cursor
@@ -128,6 +134,7 @@ func (in *interpreter) Interpret(dst []origin.Output, m sse.Event, cursor string
 		if len(in.pages) > 0 {
 			next := in.pages[0]
 			in.pages = in.pages[1:]
+			in.isLastPage = false
 			if in.address, body, err = nextPage(next.base, next.link); err == nil {
 				err = run(body, m.Type, in.snapshotURL)
 			}
@@ -230,7 +237,11 @@ func (in *interpreter) command(name string, value any, fields map[string]any) (k
 		if value != true {
 			return true, fmt.Errorf("%s must be true; leave the output out with select(...)", name)
 		}
-	case "send", "cursor", "next", "fetch", "fail":
+	case "next":
+		if !isText && value != false { // null is what a mistyped field gives
+			return true, errors.New("next must be a string, or false on the last page; or leave the output out with select(...)")
+		}
+	case "send", "cursor", "fetch", "fail":
 		if !isText {
 			return true, fmt.Errorf("%s must be a string; use tojson or tostring, or leave the output out with select(...)", name)
 		}
@@ -267,6 +278,10 @@ func (in *interpreter) command(name string, value any, fields map[string]any) (k
 	case "next":
 		if !in.hasPages {
 			return true, errors.New("next is for snapshot_url and polls only")
+		}
+		if !isText {
+			in.isLastPage = true
+			return true, nil
 		}
 		in.pages = append(in.pages, page{in.address, text})
 		return true, in.spend(0, len(text))
