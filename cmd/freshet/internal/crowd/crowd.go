@@ -137,6 +137,7 @@ func (r *run) play(ctx context.Context) (*Report, error) {
 	}()
 	<-ctx.Done()
 
+	r.noteRepairs(viewing)
 	report := r.survey(time.Now())
 	dismiss()
 	r.turnstile.close()

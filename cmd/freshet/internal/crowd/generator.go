@@ -27,6 +27,7 @@ type generator struct {
 	busySeconds int
 	stall       time.Duration // the longest delay of a timer
 	delay       time.Duration // the longest by which a viewer has connected late
+	laggedAt    time.Time     // when either last was a longStall
 	shortages   map[string]int
 }
 
@@ -60,12 +61,24 @@ func (g *generator) noteDelay(d time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.delay = max(g.delay, d)
+	if d >= longStall {
+		g.laggedAt = time.Now()
+	}
 }
 
-func (g *generator) hasLagged() bool {
+func (g *generator) noteStall(d time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return max(g.delay, g.stall) >= longStall
+	g.stall = max(g.stall, d)
+	if d >= longStall {
+		g.laggedAt = time.Now()
+	}
+}
+
+func (g *generator) hasLaggedWithin(period time.Duration) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Since(g.laggedAt) < period
 }
 
 // watch samples the use of CPU, and how late timers fire, until ctx ends.
@@ -76,8 +89,8 @@ func (g *generator) watch(ctx context.Context) {
 	}
 	sampledAt, used := time.Now(), cpuTime()
 	for began := time.Now(); sleep(ctx, probeEvery); began = time.Now() {
+		g.noteStall(time.Since(began) - probeEvery)
 		g.mu.Lock()
-		g.stall = max(g.stall, time.Since(began)-probeEvery)
 		if elapsed := time.Since(sampledAt); elapsed >= time.Second {
 			available := elapsed.Seconds() * float64(runtime.GOMAXPROCS(0))
 			if (cpuTime() - used).Seconds() >= busyPart*available {

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"freshet/cmd/freshet/internal/relayclock"
 	"freshet/origin/sse"
 )
 
@@ -90,9 +91,11 @@ func (s *stream) request(ctx context.Context, transport http.RoundTripper) (io.R
 	if s.lastID != "" && s.log != "" {
 		query.Set("log", s.log)
 	}
-	if !s.partialSince.IsZero() { // only this goroutine writes it
-		query.Set("partial", "true")
-	}
+	s.update(func(status *status) {
+		if !status.partialSince.IsZero() {
+			query.Set("partial", "true")
+		}
+	})
 	request, err := s.run.newRequest(ctx, s.relay, query)
 	if err != nil {
 		return nil, err
@@ -172,7 +175,7 @@ func (s *stream) readLines(text io.Reader, heard func()) error {
 // needsCheck reports whether late pulses call for a new stream. If the generator is short of CPU, it has
 // made them late itself, and more handshakes would add to that.
 func (s *stream) needsCheck() bool {
-	return s.clock.NeedsCheck() && !s.pulseTime.IsZero() && !s.run.generator.hasLagged()
+	return s.clock.NeedsCheck() && !s.pulseTime.IsZero() && !s.run.generator.hasLaggedWithin(relayclock.LatePatience)
 }
 
 func (s *stream) decode(line []byte, isBlockEnd bool) (err error) {
@@ -279,6 +282,7 @@ func (s *stream) open(data *control, now time.Time) {
 		s.isFirst = !status.isAdmitted
 		status.isAdmitted, status.relay = true, s.relay.address
 		status.awaySince = time.Time{}
+		status.hasPulses = data.Interval > 0
 	})
 	s.source(false, now)
 }

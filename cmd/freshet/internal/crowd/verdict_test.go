@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"freshet/cmd/freshet/internal/rig"
@@ -53,6 +54,23 @@ func TestFailsIfPagesArePartial(t *testing.T) {
 	}
 	r := rehearse(t, relay, "http://"+relay.Address)
 	r.wantFailure(Unserved{Partial: 4}, "4 viewers were partial")
+	r.noteRepairs(t.Context())
+	r.wantFailure(Unserved{Partial: 4}, "4 viewers were partial")
+
+	if err := relay.PublishSnapshot(rig.Item{Topic: "scores", Key: "o", Data: "repaired"}); err != nil {
+		t.Fatal(err)
+	}
+	r.awaitDeliveries(testViewers)
+	for i := range r.viewers {
+		r.viewers[i].update(func(s *status) {
+			if !s.partialSince.IsZero() {
+				s.partialSince = s.partialSince.Add(-tolerated)
+			}
+		})
+	}
+	if got := r.stop().Unserved; got != (Unserved{}) {
+		t.Errorf("after the repair: %+v", got)
+	}
 }
 
 func TestFailsIfAllRelaysDie(t *testing.T) {
@@ -97,5 +115,27 @@ func TestSlowGeneratorIsNamedAndFailsNothing(t *testing.T) {
 	report := Report{Delivered: 1, GeneratorLimits: g.limits()}
 	if got := report.summary(); report.Verdict() != nil || got != "the rehearsal passed (the generator was the limit)" {
 		t.Errorf("%q, %v", got, report.Verdict())
+	}
+}
+
+func TestLatePulsesReconnectUnlessTheGeneratorStillLags(t *testing.T) {
+	for _, keepsLagging := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &stream{viewer: &viewer{run: &run{}}, relay: &relay{}}
+			s.clock.RequestedAt = time.Now()
+			s.open(&control{Time: time.Now().UnixMilli(), Interval: 3000}, time.Now())
+			s.run.generator.noteStall(time.Second)
+			for range 12 {
+				sent := time.Now()
+				time.Sleep(3 * time.Second)
+				s.pulse(sent, time.Now())
+				if keepsLagging {
+					s.run.generator.noteStall(time.Second)
+				}
+			}
+			if got := s.needsCheck(); got == keepsLagging {
+				t.Errorf("the generator keeps lagging: %v; the viewer reconnects: %v", keepsLagging, got)
+			}
+		})
 	}
 }

@@ -56,6 +56,7 @@ type status struct {
 	awaySince    time.Time // since when it should have a stream; zero = it has one, or the topic has ended
 	hasGivenUp   bool      // it was refused for good
 	partialSince time.Time // zero = its state is complete
+	hasPulses    bool      // on its last stream
 }
 
 func (s *status) setPartial(isPartial bool, now time.Time) {

@@ -31,11 +31,12 @@ type witness struct {
 
 // page is a JSON response.
 type page struct {
-	Events []struct{ ID, Event, Data string }
-	ID     string
-	More   bool
-	Gap    json.RawMessage
-	Reset  json.RawMessage
+	Events  []struct{ ID, Event, Data string }
+	ID      string
+	More    bool
+	Partial bool
+	Gap     json.RawMessage
+	Reset   json.RawMessage
 }
 
 func (w *witness) watch(ctx context.Context) {
@@ -96,11 +97,15 @@ func (w *witness) fetch(ctx context.Context) (p page, err error) {
 	if w.lastID != "" {
 		query.Set("last_event_id", w.lastID)
 	}
-	request, err := w.run.newRequest(ctx, w.at, query)
+	return w.run.getPage(ctx, w.transport, w.at, query)
+}
+
+func (r *run) getPage(ctx context.Context, transport http.RoundTripper, at *relay, query url.Values) (p page, err error) {
+	request, err := r.newRequest(ctx, at, query)
 	if err != nil {
 		return p, err
 	}
-	response, err := w.transport.RoundTrip(request)
+	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return p, err
 	}
