@@ -1,11 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
+	"fmt"
+	"math"
 	"net/url"
+	"regexp"
+	"strings"
+	"time"
 
 	"freshet/cmd/freshet/cli"
+	"freshet/cmd/freshet/config"
 	"freshet/relay/access"
 )
 
@@ -20,31 +27,90 @@ claim. That claim has whole seconds, so -subject waits for the next one.
 	freshet revoke -subject ada
 	freshet revoke -token "$TOKEN"
 
-Pass the token itself or its id, which "freshet token -show" prints. Tokens of
-publish.tokens can be revoked too. Relays remember a revocation for 30 days. If your tokens are
-valid for longer, or much shorter, say how long with -for. With history.dir, the revocation is
+Pass the token, a link or Bearer header that has it, or its id, which "freshet token -show" prints.
+Tokens of publish.tokens can be revoked too. A revocation lasts 30 days, or until a JWT that you
+pass expires, if that is later. For a user's tokens or an id, give a longer lifetime with -for.
+At a mirror, the command affects only that mirror. With history.dir, the revocation is
 on disk when the command returns. Without it, a full restart of the relay or cluster
 loses it: also remove the token from publish.tokens, or rotate the key.
 
 ` + cli.AdminHelp,
 	Define: func(flags *flag.FlagSet) cli.Action {
-		admin := cli.DefineAdmin(flags)
-		subject := flags.String("subject", "", "revoke all tokens of this `USER`")
-		token := flags.String("token", "", "revoke this `TOKEN`, or the one with this id")
-		valid := flags.String("for", "", "how long the tokens are valid, `TIME`: 8h, 90d (default 30d)")
-		return cli.WithoutArguments(func(ctx context.Context, t *cli.Terminal) error {
-			if (*subject == "") == (*token == "") {
-				return cli.Misuse("needs -subject USER, or -token TOKEN")
-			}
-			query := url.Values{"for": {*valid}}
-			if *subject != "" {
-				query["subject"] = []string{*subject}
-			} else {
-				query["token"] = tokenIDs(*token)
-			}
-			return admin.Post(ctx, t, "/revoke?"+query.Encode(), nil)
-		})
+		r := &revokeFlags{admin: cli.DefineAdmin(flags)}
+		flags.StringVar(&r.subject, "subject", "", "revoke all tokens of this `USER`")
+		flags.StringVar(&r.token, "token", "", "revoke this `TOKEN`, or the one with this id")
+		flags.StringVar(&r.valid, "for", "", "how long the tokens are valid, `TIME`: 8h, 90d (default 30d)")
+		return cli.WithoutArguments(r.run)
 	},
+}
+
+type revokeFlags struct {
+	admin                 *cli.Admin
+	subject, token, valid string
+}
+
+// usualRevocation is how long a revocation lasts without -for, at least.
+const usualRevocation = 30 * 24 * time.Hour
+
+func (r *revokeFlags) run(ctx context.Context, t *cli.Terminal) error {
+	if (r.subject == "") == (r.token == "") {
+		return cli.Misuse("needs -subject USER, or -token TOKEN")
+	}
+	token := findToken(r.token)
+	claims, _ := access.Config{}.Inspect(token) // empty unless it is a JWT
+	query := url.Values{"token": tokenIDs(token)}
+	what := "the publish token or token id that was given (it is not a JWT)"
+	var left time.Duration // until the token expires
+	switch {
+	case r.subject != "":
+		query = url.Values{"subject": {r.subject}}
+		what = fmt.Sprintf("all tokens issued so far to %q", r.subject)
+	case claims.ExpiresAt != nil:
+		what = fmt.Sprintf("the JWT with the id %q and the subject %q", query.Get("token"), claims.Subject)
+		left = time.Until(time.Unix(min(claims.ExpiresAt.Unix(), math.MaxUint32), 0)) // relays store 32 bits
+	}
+	const margin = time.Minute // for the relays' clocks
+	query.Set("for", cmp.Or(r.valid, fmt.Sprintf("%.0fs", max(usualRevocation, left+margin).Seconds())))
+	if err := r.admin.Post(ctx, t, "/revoke?"+query.Encode(), nil); err != nil {
+		return err
+	}
+	lasts, _ := config.ParseDuration(query.Get("for")) // the relay has accepted it
+	fmt.Fprintf(t.Stdout, "revoked until %s: %s\n", time.Now().Add(lasts).UTC().Format(time.RFC3339), what)
+	if lasts < left {
+		t.Say("the token expires later, and works again until then: repeat this without -for")
+	}
+	if r.isAtMirror(ctx, t) {
+		t.Say("this relay is a mirror, so this affects only that mirror: revoke at a relay of the cluster too")
+	}
+	return nil
+}
+
+// isAtMirror goes by a metric, which the mirrors of older releases have too.
+func (r *revokeFlags) isAtMirror(ctx context.Context, t *cli.Terminal) bool {
+	var metrics strings.Builder
+	err := r.admin.Get(ctx, t, "/metrics", &metrics)
+	return err == nil && strings.Contains(metrics.String(), "\nfreshet_mirror_up ")
+}
+
+var (
+	tokenInHeader = regexp.MustCompile(`(?i)\bbearer\s+([^\s"']+)`)
+	tokenInLink   = regexp.MustCompile(`(?:^|[?&;])access_token=([^&#\s"'>]+)`)
+	// A JWT in quotes or in a cookie.
+	tokenInText = regexp.MustCompile(`["'=](eyJ[\w-]+\.[\w-]+\.[\w-]+)`)
+)
+
+// findToken returns the token in a pasted text, which may be the token alone.
+func findToken(text string) string {
+	if match := tokenInLink.FindStringSubmatch(text); match != nil {
+		token, _ := url.PathUnescape(match[1]) // "" after an error
+		return cmp.Or(token, match[1])
+	}
+	for _, pattern := range []*regexp.Regexp{tokenInHeader, tokenInText} {
+		if match := pattern.FindStringSubmatch(text); match != nil {
+			return match[1]
+		}
+	}
+	return strings.TrimSpace(text)
 }
 
 // tokenIDs returns the ids that relays may know the token by. The text may be an id itself.

@@ -156,7 +156,8 @@ func showToken(w io.Writer, text string, conf *config.Config) error {
 		return fmt.Errorf("that is not a token like those of \"freshet token\", a JWT: %w", err)
 	}
 	rows := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fact := func(name, text string) { fmt.Fprintf(rows, "%s\t%s\n", name, text) }
+	oneLine := strings.NewReplacer("\n", `\n`, "\t", `\t`)
+	fact := func(name, text string) { fmt.Fprintf(rows, "%s\t%s\n", name, oneLine.Replace(printable(text))) }
 	fact("subject", cmp.Or(c.Subject, "nobody"))
 	fact("id", cmp.Or(c.ID, access.SignedID(text)))
 	fact("may read", cmp.Or(strings.Join(c.Freshet.Read, ", "), "nothing"))

@@ -48,3 +48,25 @@ func TestSecondRevocationDoesNotShortenTheFirst(t *testing.T) {
 		expect(t, "the token after the second revocation has expired", token(), "forbidden, token_revoked")
 	})
 }
+
+func TestRevocationOfTokensWithOddTimes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := mustNew(t, Config{Secret: testSecret})
+		decide := func(subject string, iat int64) Verdict {
+			claims := mayRead("t")
+			claims["sub"], claims["iat"] = subject, iat
+			token := sign(t, jwt.SigningMethodHS256, []byte(testSecret), claims)
+			return a.now(t, a.request(Read, "t", "", "Authorization: Bearer "+token))
+		}
+		before := time.Now()
+		mustRevoke(t, a, "user", time.Hour)
+		time.Sleep(time.Second)
+		now := time.Now()
+		expect(t, "earlier milliseconds", decide("user", before.UnixMilli()), "forbidden, token_revoked")
+		expect(t, "later milliseconds", decide("user", now.UnixMilli()), "allowed")
+		expect(t, "microseconds", decide("user", before.UnixMicro()), "forbidden, token_revoked")
+		expect(t, "within the skew", decide("user", now.Unix()+5), "allowed")
+		expect(t, "beyond the skew", decide("user", now.Unix()+6), "forbidden, token_revoked")
+		expect(t, "another user's local time", decide("other", now.Unix()+7200), "allowed")
+	})
+}

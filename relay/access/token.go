@@ -122,9 +122,22 @@ func (t *tokens) read(text string) (*login, *Verdict) {
 		l.subject, l.publisher = digestOf("sub", c.Subject), TokenID("sub "+c.Subject)
 	}
 	if c.IssuedAt != nil {
-		l.issued = c.IssuedAt.Unix()
+		l.issued = issuedAt(c.IssuedAt.Unix(), time.Now())
 	}
 	return l, nil
+}
+
+// issuedAt returns the claim iat in Unix seconds; 0 = unknown. A time in the future would put the token
+// after every revocation of its subject.
+func issuedAt(iat int64, now time.Time) int64 {
+	const leastMilliseconds = 1e11 // 1973; in seconds, the year 5138
+	if iat >= leastMilliseconds {
+		iat /= 1000
+	}
+	if iat > now.Add(clockSkew).Unix() {
+		return 0
+	}
+	return iat
 }
 
 // findSigner returns the signer that can have signed a token. Each algorithm accepts only one kind of

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"freshet/cmd/freshet/cli"
+	"freshet/cmd/freshet/config"
+)
+
+func signedWith(t testing.TB, claims jwt.MapClaims) string {
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte("secret"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return token
+}
+
+func execute(t *testing.T, args ...string) string {
+	var out strings.Builder
+	commands.Execute(t.Context(), &cli.Terminal{Stdout: &out, Stderr: &out}, args)
+	return out.String()
+}
+
+func FuzzFindToken(f *testing.F) {
+	f.Add("ada")
+	f.Fuzz(func(t *testing.T, subject string) {
+		findToken(subject)
+		token := signedWith(t, jwt.MapClaims{"sub": subject})
+		for _, form := range []string{
+			"@", " @\r\n", `"@"`, "Bearer @", "-H 'authorization: bearer @'", "Cookie: session=@; a=b",
+			"https://relay.example/events/a?access_token=@", "/events/a?from=state&access_token=@&b=c#d",
+		} {
+			got := findToken(strings.Replace(form, "@", token, 1))
+			if got != token {
+				t.Errorf("found %q in %q", got, form)
+			}
+		}
+	})
+}
+
+func TestRevocationOutlastsItsToken(t *testing.T) {
+	asked := make(chan string, 1)
+	relay := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/revoke" {
+			asked <- r.FormValue("for")
+		}
+	}))
+	defer relay.Close()
+	const day = 24 * time.Hour
+	for _, c := range []struct {
+		valid, want time.Duration
+		flag        string
+	}{
+		{valid: day, want: 30 * day},
+		{valid: 90 * day, want: 90 * day},
+		{valid: 90 * day, want: 2 * day, flag: "2d"},
+	} {
+		token := signedWith(t, jwt.MapClaims{"exp": time.Now().Add(c.valid).Unix()})
+		out := execute(t, "revoke", "-admin", relay.URL, "-token", token, "-for", c.flag)
+		if len(asked) == 0 {
+			t.Fatalf("nothing was revoked: %s", out)
+		}
+		got, _ := config.ParseDuration(<-asked)
+		if got.Round(day) != c.want || strings.Contains(out, "works again") != (c.want < c.valid) {
+			t.Errorf("%+v: revoked for %v, and printed %s", c, got, out)
+		}
+	}
+}
+
+func TestShownTokenIsText(t *testing.T) {
+	out := execute(t, "token", "-show", signedWith(t, jwt.MapClaims{"sub": "\x1b[2J\ntaken"}))
+	if !strings.Contains(out, `\u001b[2J\ntaken`) {
+		t.Errorf("want the subject escaped, got %q", out)
+	}
+}
