@@ -33,3 +33,13 @@ func TestPagesLearnWhetherCookiesCount(t *testing.T) {
 		}
 	}
 }
+
+func TestPageWithoutTLSIsForeignBehindAProxyWithIt(t *testing.T) {
+	for scheme, want := range map[string]bool{"": true, "http": true, "ws": true, "https": false, "wss": false, "HTTPS, http": false} {
+		req := httptest.NewRequest("GET", "http://app.example/events/a", nil)
+		req.Header.Set("X-Forwarded-Proto", scheme)
+		if isOwnOrigin("http://app.example", req) != want || !isOwnOrigin("https://app.example", req) {
+			t.Errorf("behind %q, want the https page trusted, and the http page: %v", scheme, want)
+		}
+	}
+}

@@ -29,17 +29,19 @@ type requestRecord struct {
 	drawn         bool // belongs to the share of requests that are logged; others are logged only if they succeed
 	connect       bool // the method is CONNECT, which opens a WebSocket without switching protocols
 	onlyWithLogin bool // it is logged for Config.LogAuthenticated; cleared when a login admits it
+	reportsUsage  bool // Config.LogAuthenticated applies
 
 	later  atomic.Bool // the answer continues after the handler has returned
 	finish sync.Once
 
 	// owned by the goroutine that answers
-	attrs   []slog.Attr
-	status  int
-	bytes   uint64
-	usage   *topic.Usage // nil = it reads no topic
-	problem *Problem     // nil = it was not refused
-	subject string       // of the client's login, or of its refused token if a known key signed it
+	attrs    []slog.Attr
+	status   int
+	bytes    uint64
+	usage    *topic.Usage // nil = it reads no topic
+	hasLogin bool         // a login has admitted it
+	problem  *Problem     // nil = it was not refused
+	subject  string       // of the client's login, or of its refused token if a known key signed it
 }
 
 // record returns the record of a request; nil = it is not logged. The relay logs the share Config.LogRequests of all
@@ -58,6 +60,7 @@ func (r *Relay) record(w http.ResponseWriter, req *http.Request) *requestRecord 
 		return nil
 	}
 	record := &requestRecord{ResponseWriter: w, log: r.config.Log, began: time.Now(), drawn: drawn, onlyWithLogin: mayLogIn && !drawn}
+	record.reportsUsage = mayLogIn
 	record.connect = req.Method == http.MethodConnect
 	record.add(
 		slog.String("client", r.config.Proxies.Client(req.RemoteAddr, req.Header)),
@@ -111,6 +114,7 @@ func (q *requestRecord) admitted(a *arrival) {
 		topics[i] = a.wanted.Parts[i].Topic
 		if a.verdicts[i].Load().Grant != nil {
 			q.onlyWithLogin = false
+			q.hasLogin = true
 		}
 	}
 	if q.onlyWithLogin {
@@ -205,8 +209,20 @@ func (q *requestRecord) over() {
 			q.addRefusal()
 		}
 		q.add(slog.Int("status", q.status), slog.Uint64("bytes", q.bytes), slog.Duration("duration", time.Since(q.began)))
-		q.log.LogAttrs(context.Background(), slog.LevelInfo, "request", q.attrs...)
+		q.writeLine()
 	})
+}
+
+// writeLine logs the request. A usage report is for billing, so it is written at any level of the log.
+func (q *requestRecord) writeLine() {
+	ctx := context.Background()
+	isUsage := q.reportsUsage && q.hasLogin
+	if !isUsage && !q.log.Enabled(ctx, slog.LevelInfo) {
+		return
+	}
+	line := slog.NewRecord(time.Now(), slog.LevelInfo, "request", 0)
+	line.AddAttrs(q.attrs...)
+	_ = q.log.Handler().Handle(ctx, line) // as slog.Logger does
 }
 
 // Unwrap is for http.ResponseController and the engines.

@@ -114,7 +114,8 @@ func (a *arrival) checkUpgrade() *Problem {
 // isOwnOrigin reports whether a page came from the host that it sends req to. A plain request may have
 // been TLS up to a proxy, but a page without TLS is never the origin of a request with it.
 func isOwnOrigin(origin string, req *http.Request) bool {
-	secure := req.TLS != nil || strings.HasPrefix(req.Header.Get("X-Forwarded-Proto"), "https")
+	scheme := strings.ToLower(req.Header.Get("X-Forwarded-Proto")) // Traefik sends wss
+	secure := req.TLS != nil || strings.HasPrefix(scheme, "https") || strings.HasPrefix(scheme, "wss")
 	return origin == normalizeOrigin("https://"+req.Host) || !secure && origin == normalizeOrigin("http://"+req.Host)
 }
 

@@ -2,7 +2,6 @@ package access
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -204,7 +203,7 @@ func (a *asker) openQuestions() int {
 
 func (a *asker) warnOfLine() {
 	if a.mayLog(&a.warned) {
-		a.log.Warn("access.ask did not keep up, so clients had to retry", "url", a.url.Redacted(),
+		a.log.Warn("access.ask did not keep up, so clients had to retry", "url", serverOf(a.url.String()),
 			"waiting", a.openQuestions(), "limits.questions", a.atOnce)
 	}
 }
@@ -231,9 +230,9 @@ func (a *asker) work(ctx context.Context, first *openQuestion) {
 		a.mu.Unlock()
 		log := err != nil && a.mayLog(&a.logged)
 		if log && latest.mistake != nil {
-			a.log.Error("access.ask sent a malformed header, so clients were denied", "url", a.url.Redacted(), "error", err)
+			a.log.Error("access.ask sent a malformed header, so clients were denied", "url", serverOf(a.url.String()), "error", err)
 		} else if log {
-			a.log.Error("access.ask gave no usable answer, so clients were told to come back later", "url", a.url.Redacted(), "error", err)
+			a.log.Error("access.ask gave no usable answer, so clients were told to come back later", "url", serverOf(a.url.String()), "error", err)
 		}
 		for w := range x.waiters { // nobody joins or leaves a closed question
 			w.answer(v)
@@ -301,11 +300,8 @@ func (a *asker) request(ctx context.Context, q *question) (status int, header ht
 		req.Header.Set("Authorization", q.authorization)
 	}
 	res, err := a.client.Do(req)
-	if cause, ok := errors.AsType[*url.Error](err); ok {
-		err = cause.Err // the operator knows the URL
-	}
 	if err != nil {
-		return 0, nil, err
+		return 0, nil, withoutURL(err)
 	}
 	defer res.Body.Close()
 	_, _ = io.CopyN(io.Discard, res.Body, 4<<10) // so that the connection can be used again

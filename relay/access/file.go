@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"strings"
 	"time"
 	"unicode/utf16"
 )
@@ -44,6 +45,9 @@ func (f *file) read() (changed bool, err error) {
 	if err == nil {
 		f.changed, f.size = info.ModTime(), info.Size()
 		err = f.take(toUTF8(text))
+	}
+	if err != nil && strings.Contains(f.path, "://") { // a mistyped URL
+		return false, fmt.Errorf("%s: %s: %w", f.key, serverOf(f.path), err)
 	}
 	if err != nil {
 		return false, fmt.Errorf("%s: %s: %w", f.key, f.path, err)

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -70,11 +71,11 @@ func (k *keys) get(ctx context.Context) {
 	switch {
 	case lost:
 		k.replace(nil, nil)
-		k.log.Error("keys could not be fetched for too long, so signed tokens are refused", "url", k.url, "error", err, "for", keepKeys)
+		k.log.Error("keys could not be fetched for too long, so signed tokens are refused", "url", serverOf(k.url), "error", err, "for", keepKeys)
 	case err != nil && !failed:
-		k.log.Error("keys could not be fetched; the known ones are still used", "url", k.url, "error", err)
+		k.log.Error("keys could not be fetched; the known ones are still used", "url", serverOf(k.url), "error", err)
 	case err == nil && failed:
-		k.log.Info("keys were fetched again", "url", k.url)
+		k.log.Info("keys were fetched again", "url", serverOf(k.url))
 	}
 	for _, then := range waiting {
 		then()
@@ -89,21 +90,21 @@ func (k *keys) use(set *keySet) {
 	k.mu.Unlock()
 	k.replace(set.publicKeys(), set.choose)
 	if set.skipped != "" && set.skipped != skipped {
-		k.log.Warn("unusable key was skipped", "url", k.url, "error", set.skipped)
+		k.log.Warn("unusable key was skipped", "url", serverOf(k.url), "error", set.skipped)
 	}
 	if len(set.keys) == 0 && !wasEmpty {
-		k.log.Error("key set has no signature key, so its tokens are refused", "url", k.url)
+		k.log.Error("key set has no signature key, so its tokens are refused", "url", serverOf(k.url))
 	}
 }
 
 func (k *keys) request(ctx context.Context) (*keySet, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, k.url, nil)
 	if err != nil {
-		return nil, err
+		return nil, errors.New("access.keys is not a valid URL") // err quotes it
 	}
 	res, err := k.client.Do(req)
 	if err != nil {
-		return nil, err
+		return nil, withoutURL(err)
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {

@@ -70,7 +70,7 @@ func (a *Authorizer) newRules(c Config, before *rules) (*rules, error) {
 		_, err := f.read()
 		errs = append(errs, err)
 	}
-	if weakness := c.Weakness(); weakness != "" && !slices.Equal(c.secretTexts(), before.config.secretTexts()) {
+	if weakness := c.Weakness(); weakness != "" {
 		a.log.Warn("tokens can be forged", "reason", weakness)
 	}
 	return rs, errors.Join(errs...)

@@ -38,7 +38,7 @@ func (l *loader) checkAccess() {
 		l.complain("access.cookie", fmt.Sprintf("%q is not the name of a cookie", a.Cookie))
 	}
 	if a.Ask != "" && !isURL(a.Ask) {
-		l.complain("access.ask", fmt.Sprintf("%q is not a URL of the form http(s)://HOST/PATH", a.Ask))
+		l.complain("access.ask", fmt.Sprintf("%q is not a URL of the form http(s)://HOST/PATH", withoutSecrets(a.Ask)))
 	}
 
 	// A setting without effect is a mistake, since somebody believes that it protects something.

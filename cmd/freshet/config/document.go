@@ -247,7 +247,7 @@ func kind(node *yaml.Node) string {
 	case yaml.AliasNode:
 		return "an alias (*" + node.Value + "): aliases are not read here"
 	}
-	return fmt.Sprintf("%q", node.Value)
+	return fmt.Sprintf("%q", withoutSecrets(node.Value))
 }
 
 func isNull(node *yaml.Node) bool {
@@ -270,7 +270,7 @@ func expand(text string, environ []string) (string, error) {
 		part := reference.FindStringSubmatch(match)
 		name, fallback := part[1], part[3]
 		if name == "" {
-			err = fmt.Errorf("%q: write ${NAME} or ${NAME:-fallback}, and $$ for a dollar sign", text)
+			err = fmt.Errorf("%q: write ${NAME} or ${NAME:-fallback}, and $$ for a dollar sign", withoutSecrets(text))
 			return ""
 		}
 		value, ok := Lookup(environ, name)

@@ -31,7 +31,7 @@ func parseFeeds(text string) ([]Feed, error) {
 		feed := defaultFeed()
 		cut := strings.LastIndexByte(word, '=') // a URL may hold more of them, a topic none
 		if cut <= 0 || cut == len(word)-1 {
-			return nil, fmt.Errorf("%q is not URL=TOPIC", word)
+			return nil, fmt.Errorf("%q is not URL=TOPIC", withoutSecrets(word))
 		}
 		address, topic := word[:cut], word[cut+1:]
 		isPrefix := strings.HasSuffix(topic, "/")
@@ -41,9 +41,12 @@ func parseFeeds(text string) ([]Feed, error) {
 		case isTemplate && isPrefix:
 			feed.Template, feed.Prefix = address, topic
 		case isTemplate:
-			return nil, fmt.Errorf("%q: a URL with {topic} is for many topics: write URL=PREFIX/ or URL=*", word)
+			return nil, fmt.Errorf("%q: a URL with {topic} is for many topics: write URL=PREFIX/ or URL=*", withoutSecrets(word))
 		case isPrefix:
 			feed.URL, feed.Prefix = []string{address}, topic
+		case strings.Contains(address, "?") && !strings.Contains(topic, "{") && !sse.ValidTopic(topic):
+			// It may be the query's secret, which the error about a topic would quote.
+			return nil, fmt.Errorf("%q is not URL=TOPIC: no valid topic follows its last \"=\"", withoutSecrets(word))
 		default:
 			feed.URL, feed.Topic = []string{address}, topic
 		}

@@ -138,7 +138,10 @@ func (l *loader) checkProvider(path string, f *Feed) {
 
 // withoutSecrets returns a URL for an error, without its login and its query.
 func withoutSecrets(address string) string {
-	if base, _, ok := strings.Cut(address, "?"); ok {
+	if base, query, ok := strings.Cut(address, "?"); ok {
+		if strings.Contains(query, "@") { // the "?" may be part of a password
+			return "..."
+		}
 		address = base + "?..."
 	}
 	return address[strings.LastIndexByte(address, '@')+1:]

@@ -45,7 +45,7 @@ var domainName = regexp.MustCompile(`^[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})+$`)
 func (l *loader) checkACME() {
 	a := &l.config.TLS.ACME
 	if u, err := url.Parse(a.URL); err != nil || u.Scheme != "https" || u.Host == "" {
-		l.complain("tls.acme.url", fmt.Sprintf("%q is not an https URL", a.URL))
+		l.complain("tls.acme.url", fmt.Sprintf("%q is not an https URL", withoutSecrets(a.URL)))
 	}
 	if len(a.Domains) == 0 {
 		if a.Dir != "" || a.Email != "" || a.CA != "" {

@@ -7,6 +7,7 @@ package acme
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -154,6 +155,9 @@ func (c *Client) maintain(ctx context.Context, d *domain) {
 			return
 		case err != nil:
 			wait, retry = max(retry, min(retryAfter(err), maxRetryAfter)), min(2*retry, maxRetry)
+			if failed, ok := errors.AsType[*url.Error](err); ok {
+				err = failed.Err // the URL may have a credential
+			}
 			if problem := d.problem.Load(); problem != "" {
 				err = fmt.Errorf("%s; port 443 of the domain must reach listen.public (%w)", problem, err)
 			}

@@ -43,14 +43,14 @@ func (p problemReader) RoundTrip(req *http.Request) (*http.Response, error) {
 		response.Body.Close()
 	}
 	if err != nil {
-		p.log.Warn("ACME request failed", "url", req.URL.Redacted(), "error", err)
+		p.log.Warn("ACME request failed", "url", req.URL.Scheme+"://"+req.URL.Host, "error", err)
 		return nil, err
 	}
 	response.Body = io.NopCloser(bytes.NewReader(body))
 	name, problem := findProblem(response.StatusCode, body)
 	// autocert reads a failed authorization twice.
 	if d := p.find(name); problem != "" && (d == nil || d.problem.Swap(problem) != problem) {
-		p.log.Warn("ACME request failed", "url", req.URL.Redacted(), "error", problem)
+		p.log.Warn("ACME request failed", "url", req.URL.Scheme+"://"+req.URL.Host, "error", problem)
 	}
 	return response, nil
 }
