@@ -6,15 +6,13 @@ import (
 	"flag"
 	"fmt"
 	"runtime/debug"
-	"slices"
 
 	"freshet/cmd/freshet/cli"
 	"freshet/cmd/freshet/config"
-	"freshet/cmd/freshet/feeds"
 	"freshet/cmd/freshet/internal/memlimit"
 	"freshet/cmd/freshet/internal/transform"
+	"freshet/cmd/freshet/internal/warnings"
 	"freshet/cmd/freshet/node"
-	"freshet/relay"
 )
 
 var checkCommand = &cli.Command{
@@ -25,7 +23,7 @@ var checkCommand = &cli.Command{
 read. Environment variables apply as they do for "freshet run". Then it prints how many
 connections a relay can hold under the current resource limits, and warnings, such as for a short
 secret, a setting that a variable overrides, a cluster without cluster.expect, or a rule that an
-earlier one hides. Warnings do not change the exit status.`,
+earlier one hides. Warnings do not change the exit status. A relay logs them too.`,
 	Define: func(*flag.FlagSet) cli.Action {
 		return func(_ context.Context, t *cli.Terminal, args []string) error {
 			if len(args) != 1 {
@@ -37,7 +35,7 @@ earlier one hides. Warnings do not change the exit status.`,
 				return err
 			}
 			mistakes := []error{node.Check(c)}
-			faults, differences := transform.Review(c)
+			faults, _ := transform.Review(c)
 			for _, fault := range faults {
 				mistakes = append(mistakes, errors.New(fault))
 			}
@@ -45,31 +43,18 @@ earlier one hides. Warnings do not change the exit status.`,
 				return err
 			}
 			fmt.Fprintf(t.Stdout, "%s: no mistake found\n", args[0])
-			available := memlimit.OfProcess(t.Environ)
-			room, scarce := roomWithin(available, c)
+			// The room goes by Go's memory limit, which only "freshet run" takes from the container.
+			before := debug.SetMemoryLimit(memlimit.OfProcess(t.Environ))
+			defer debug.SetMemoryLimit(before)
+			room, scarce := warnings.Room(c)
 			fmt.Fprintf(t.Stdout, "this machine has room for %d connections; for more it needs more %s\n", room, scarce)
 			if weakness := node.AccessConfig(c).Weakness(); weakness != "" {
 				fmt.Fprintln(t.Stdout, weakness)
 			}
-			memory := memlimit.Warnings(int64(c.Limits.Memory), available)
-			for _, warning := range slices.Concat(config.Overrides(layers), slips(args[0]), traps(c), feeds.Warnings(c), differences, memory) {
+			for _, warning := range warnings.Of(layers, c) {
 				fmt.Fprintln(t.Stdout, warning)
-			}
-			if wanted := c.Limits.Connections; wanted > room {
-				fmt.Fprintf(t.Stdout, "limits.connections is %d: that is more than there is room for\n", wanted)
 			}
 			return nil
 		}
 	},
-}
-
-// roomWithin returns relay.Room for a process that may use so many bytes. Room goes by Go's memory
-// limit, which only "freshet run" takes from the container.
-func roomWithin(memory int64, c *config.Config) (connections int, scarce string) {
-	before := debug.SetMemoryLimit(memory)
-	defer debug.SetMemoryLimit(before)
-	if c.Limits.Connections > 0 && c.Listen.HTTP3 != config.HTTP3On {
-		return relay.RoomOverTCP()
-	}
-	return relay.Room()
 }

@@ -22,8 +22,8 @@ var reloadCommand = &cli.Command{
 settings deny them access. An invalid file changes nothing. SIGHUP does the same, and the relay logs
 the result.
 
-Certificate files are reloaded too; environment variables are not. A setting in the file that one of
-the relay's variables or flags overrides gets a warning. Reloadable settings:
+Certificate files are reloaded too; environment variables are not. The warnings of
+"freshet check" are printed and logged. Reloadable settings:
 
   ` + strings.Join(node.Reloadable, "\n  ") + `
 

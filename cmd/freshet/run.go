@@ -26,8 +26,8 @@ SIGHUP reloads the configuration: see "freshet help reload".
 SIGUSR2 hot-upgrades a relay that has history.dir and no cluster: the installed binary takes over
 the listeners and topics. No connection is refused.
 
-Precedence: flags, FRESHET_* variables, the file, defaults. The relay logs a warning for each setting
-in the file that is overridden with another value. "freshet config" prints every key.`,
+Precedence: flags, FRESHET_* variables, the file, defaults. The relay logs the warnings of
+"freshet check", such as for an overridden setting. "freshet config" prints every key.`,
 	Define: func(flags *flag.FlagSet) cli.Action {
 		layers := cli.RelayConfig(flags)
 		flags.BoolVar(&layers.Dev, "dev", false, "development mode: listen on loopback only, and accept publishes without a token")

@@ -38,8 +38,4 @@ func logAccess(log *slog.Logger, c *config.Config) {
 	log.Info("access configured",
 		"read", cmp.Or(strings.Join(readers, "; "), "anyone: all topics are public"),
 		"publish", cmp.Or(strings.Join(publishers, "; "), "nobody"))
-	if c.Listen.AdminIsExposed() {
-		log.Warn("the admin listener has no token: anyone who reaches it can revoke tokens, reload and list topics; set listen.admin_token",
-			"address", c.Listen.Admin)
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"freshet/cmd/freshet/admin"
 	"freshet/cmd/freshet/config"
 	"freshet/cmd/freshet/internal/catalog"
+	"freshet/cmd/freshet/internal/warnings"
 )
 
 func TestTopicsOfACluster(t *testing.T) {
@@ -71,7 +72,7 @@ func TestExposedAdminListenerIsLogged(t *testing.T) {
 		{Admin: ":8081"}: true, {Admin: ":8081", AdminToken: "x"}: false, {Admin: "127.0.0.1:8081"}: false, {}: false,
 	} {
 		var log strings.Builder
-		logAccess(slog.New(slog.NewTextHandler(&log, nil)), &config.Config{Listen: *listen})
+		warnings.Log(slog.New(slog.NewTextHandler(&log, nil)), config.Layers{}, &config.Config{Listen: *listen})
 		if strings.Contains(log.String(), "set listen.admin_token") != want {
 			t.Errorf("%+v: %s", listen, &log)
 		}

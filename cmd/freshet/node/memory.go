@@ -2,7 +2,6 @@ package node
 
 import (
 	"io/fs"
-	"log/slog"
 	"os"
 	"runtime/debug"
 
@@ -30,12 +29,5 @@ func tuneMemory(environ []string) {
 func keepWithinMemory(root fs.FS) {
 	if limit := memlimit.OfContainer(root); limit != memlimit.None {
 		debug.SetMemoryLimit(limit)
-	}
-}
-
-// warnOfMemory logs a limits.memory that cannot fit.
-func warnOfMemory(log *slog.Logger, c *config.Config, environ []string) {
-	for _, warning := range memlimit.Warnings(int64(c.Limits.Memory), memlimit.OfProcess(environ)) {
-		log.Warn(warning)
 	}
 }

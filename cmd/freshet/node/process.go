@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/internal/warnings"
 )
 
 // A Process is a relay that has its own process. It reads its configuration again at each SIGHUP.
@@ -39,8 +40,7 @@ func (p Process) Run(ctx context.Context) error {
 	out := p.openOutput(conf.Log, &level)
 	defer out.close()
 	log := out.log
-	logOverrides(log, p.Config)
-	warnOfMemory(log, conf, p.Config.Environ)
+	warnings.Log(log, p.Config, conf)
 	old, err := findOld(conf)
 	if err != nil {
 		return err
@@ -75,15 +75,6 @@ func (p Process) Run(ctx context.Context) error {
 	}
 	log.Info("stopped", "why", why)
 	return nil
-}
-
-// logOverrides warns of the file's settings that a variable or flag overrides, and returns the warnings.
-func logOverrides(log *slog.Logger, layers config.Layers) []string {
-	warnings := config.Overrides(layers)
-	for _, warning := range warnings {
-		log.Warn(warning)
-	}
-	return warnings
 }
 
 // NewLog returns the logger that c describes.

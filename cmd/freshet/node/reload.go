@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/internal/warnings"
 )
 
 // Reloadable are the keys and sections that can change while a relay runs.
@@ -33,6 +34,12 @@ type Reloaded struct {
 	Restart []string `json:"restart"` // the new value needs a restart
 }
 
+// A reloadReport is the response to POST /reload.
+type reloadReport struct {
+	Reloaded
+	Warnings []string `json:"warnings,omitempty"`
+}
+
 // A reloader reads a relay's configuration again.
 type reloader struct {
 	// Static after construction.
@@ -50,7 +57,7 @@ type reloader struct {
 
 // reload reads the configuration, and applies the keys that can change while the relay runs. After an error nothing has
 // changed.
-func (r *reloader) reload() (done Reloaded, err error) {
+func (r *reloader) reload() (done reloadReport, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer func() { r.failed.Store(err != nil) }()
@@ -84,7 +91,7 @@ func (r *reloader) reload() (done Reloaded, err error) {
 	useViews()
 	r.node.configureMirror(c)
 	r.level.Set(levelOf(c.Log))
-	warnOfMemory(r.node.log, c, r.layers.Environ)
+	done.Warnings = warnings.Log(r.node.log, r.layers, c)
 	for _, key := range config.Changes(r.current, c) {
 		if isReloadable(key) {
 			done.Changed = append(done.Changed, key)
@@ -127,10 +134,7 @@ func (r *reloader) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 		writeProblem(w, http.StatusUnprocessableEntity, "nothing was changed: "+err.Error())
 		return
 	}
-	writeJSON(w, http.StatusOK, struct {
-		Reloaded
-		Warnings []string `json:"warnings,omitempty"`
-	}{done, logOverrides(r.node.log, r.layers)})
+	writeJSON(w, http.StatusOK, done)
 }
 
 // watch reloads at each SIGHUP until ctx ends.
@@ -144,7 +148,6 @@ func (r *reloader) watch(ctx context.Context) {
 		if done, err := r.reload(); err != nil {
 			r.node.log.Error("configuration not reloaded, nothing was changed", "error", err)
 		} else {
-			logOverrides(r.node.log, r.layers)
 			r.node.log.Info("configuration reloaded", "changed", ListKeys(done.Changed), "needs_restart", ListKeys(done.Restart))
 		}
 	}
