@@ -1,7 +1,7 @@
 # A cluster of three relays, Prometheus with the alerts, and Grafana with the dashboard, on one machine:
 #
 #   make build
-#   export FRESHET_CLUSTER_KEY=$(bin/freshet key) FRESHET_LISTEN_ADMIN_TOKEN=$(bin/freshet key) FRESHET_PUBLISH_TOKENS=change-me
+#   export FRESHET_CLUSTER_KEY=$(bin/freshet key) FRESHET_LISTEN_ADMIN_TOKEN=$(bin/freshet key) FRESHET_PUBLISH_TOKENS=$(bin/freshet key)
 #   docker compose -f deploy/compose/compose.yaml up --build --detach --wait
 #
 # The relays are at ports 8080, 8082 and 8084, Prometheus at 9090, Grafana at 3000. Topics survive "down" and "up";

@@ -86,6 +86,7 @@ type commands struct {
 // The other flags of "docker run" need a Docker engine, and "make tools" has run "make build".
 var dockerBlock = regexp.MustCompile(`^make build
 docker build (.+)
+token=\$\(bin/freshet key\)
 docker run .*--name relay .*\\
 .* -e (\S+) (\S+)
 docker exec relay (.+)
@@ -94,7 +95,8 @@ $`)
 func readCommands(t *testing.T) commands {
 	for _, block := range stage.Blocks(t, "operations/deployment.md") {
 		if match := dockerBlock.FindStringSubmatch(block.Text); match != nil {
-			return commands{build: strings.Fields(match[1]), variable: match[2], image: match[3], exec: strings.Fields(match[4])}
+			variable := strings.Replace(match[2], `"$token"`, "generated", 1)
+			return commands{build: strings.Fields(match[1]), variable: variable, image: match[3], exec: strings.Fields(match[4])}
 		}
 	}
 	t.Fatalf("deployment.md has no block like\n%s", dockerBlock)

@@ -96,16 +96,21 @@ func (s *site) wantAllKeysAt(host string) {
 // The shipped files have the settings of three-relays.md that all relays must share, and its health check.
 func TestRegionFilesAgree(t *testing.T) {
 	block := readPage(t, "three-relays.md").take("Configure", 1)[0]
+	var access []any
 	for _, name := range []string{"hub.yaml", "edge.yaml"} {
 		text, err := os.ReadFile("../regions/" + name)
 		var shipped, printed map[string]any
 		if err := errors.Join(err, yaml.Unmarshal(text, &shipped), yaml.Unmarshal([]byte(block.Text), &printed)); err != nil {
 			t.Fatal(err)
 		}
+		access = append(access, shipped["access"])
 		for _, section := range []string{"listen", "topics"} {
 			if !reflect.DeepEqual(shipped[section], printed[section]) {
 				t.Errorf("%s has the %s %v, and the page %v", name, section, shipped[section], printed[section])
 			}
 		}
+	}
+	if access[0] == nil || !reflect.DeepEqual(access[0], access[1]) {
+		t.Errorf("want one access section in both files, got %v", access)
 	}
 }

@@ -15,6 +15,6 @@ mirror:
 
 access:                                # as at the cluster, but never access.secret
   public: [scores/*]
-  ask: https://app.example.com/may-read
+  ask: https://app.example.com/may-read # "freshet revoke" has no effect on whom this admits
 
 drain_delay: 5s                        # time for health checks to notice a shutdown

@@ -15,6 +15,10 @@ cluster:
   join: [hub1.example.com, hub2.example.com, hub3.example.com]
   advertise: ${PUBLIC_ADDRESS}         # must be reachable from all regions
 
+access:                                # the same at hubs and edges: a relay without it serves all topics to anybody
+  secret: ${FRESHET_ACCESS_SECRET}     # or keys, or ask. If all topics are public, delete the section everywhere
+  public: [scores, scores/*]
+
 topics:                                # the same at hubs and edges, or an edge's state becomes partial
   keys: 5000                           # more than your feed has
   bytes: 8MiB                          # for each topic; at least twice the size of all its values

@@ -18,6 +18,10 @@ cluster:
 history:
   dir: /var/lib/freshet                # topics survive a restart of all hubs
 
+access:                                # the same at hubs and edges: a relay without it serves all topics to anybody
+  secret: ${FRESHET_ACCESS_SECRET}     # or keys, or ask. If all topics are public, delete the section everywhere
+  public: [scores, scores/*]
+
 topics:                                # the same at hubs and edges, or an edge's state becomes partial
   keys: 5000                           # more than your feed has
   bytes: 8MiB                          # for each topic; at least twice the size of all its values

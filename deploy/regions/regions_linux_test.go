@@ -39,7 +39,7 @@ func TestThreeRegions(t *testing.T) {
 		cmd := exec.CommandContext(context.WithoutCancel(t.Context()), stage.Program(t, "freshet"), "run", "-until-stdin-ends", "-config", conf,
 			"-admin", address+":8081", "-set", "cluster.gossip="+address+":7946", "-set", "cluster.name="+strings.ReplaceAll(address, ".", "-"))
 		cmd.Env = append(os.Environ(), "PUBLIC_ADDRESS="+address, fmt.Sprint("REGION=region-", region), "FRESHET_CLUSTER_KEY="+strings.TrimSpace(string(key)),
-			"FRESHET_PUBLISH_TOKENS=secret")
+			"FRESHET_PUBLISH_TOKENS=secret", "FRESHET_ACCESS_SECRET="+strings.Repeat("s", 32))
 		err := w.regions[region-1].in(func() error {
 			relay, err := child.Start(cmd)
 			if err == nil {
