@@ -22,7 +22,8 @@ type changes struct {
 	revived      int    // topics that were marked since first, because they come from an old disk
 	revivedTopic string // one of them
 
-	delayed logLimit // of warnings about delayed takeovers
+	delayed  logLimit // of warnings about delayed takeovers
+	rejected logLimit // and about rejected copies
 
 	warnedAlone  bool      // logged that topics have no standby because no other relay may own them
 	warnedUnsafe bool      // logged that topics lack an owner or a standby for another reason
@@ -43,6 +44,9 @@ const (
 func (c *changes) add(now time.Time, n agree.Notice) {
 	if n.Name == delayedTakeover && c.delayed.allow(now, delayedTakeover) {
 		c.log.Warn("delayed the takeover of a topic that this relay keeps losing", "topic", n.Topic)
+	}
+	if n.Name == rejectedNotice && c.rejected.allow(now, n.Topic) {
+		c.log.Error("rejected an inconsistent copy of a topic", "topic", sse.TopicOfLog(n.Topic), "error", n.Detail)
 	}
 	if n.Name == string(alone) {
 		if !c.warnedAlone && c.countAt.IsZero() {
@@ -67,6 +71,9 @@ func (c *changes) add(now time.Time, n agree.Notice) {
 
 // revivedNotice names the agree.Notice for a topic from an old disk that the cluster may have forgotten.
 const revivedNotice = "revived"
+
+// rejectedNotice names the agree.Notice for a copy of a log that contradicts itself.
+const rejectedNotice = "rejected"
 
 // gather notes that there is something to log.
 func (c *changes) gather(now time.Time) {

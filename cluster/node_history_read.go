@@ -103,7 +103,7 @@ func VerifyHistory(folder string) (report history.Report, newest time.Time, err 
 	return report, newest, err
 }
 
-// readPages decodes the records that load yields. Those that are no pages are reported as lost.
+// readPages decodes the records that load yields. Those that are no consistent pages are reported as lost.
 func readPages(load func(func(history.ExtendedRecord) error) (history.Report, error), take func(agree.Page)) (history.Report, error) {
 	undecodable := map[string]history.Loss{}
 	report, err := load(func(r history.ExtendedRecord) error {
@@ -138,7 +138,7 @@ func parsePage(r history.ExtendedRecord) (p agree.Page, err error) {
 	if !ok {
 		return p, fmt.Errorf("history record with a %T, not a page", m)
 	}
-	return p, nil
+	return p, p.Check()
 }
 
 // lossEvent returns the freshet.gap that stands in a topic for events that the disk has lost.

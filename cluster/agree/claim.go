@@ -40,17 +40,16 @@ type claim struct {
 	owner      string
 	epoch      uint64 // the last one to which another relay agreed
 	hasStandby bool   // it has a standby that answers
-	spans      Lineage
-	head       uint64
+	outline
 }
 
-// beats says which of two owners stays: the one with the older log, if the logs have nothing in common; else the one that has a standby,
+// beats says which of two owners stays: the one with the senior log, if the logs have nothing in common; else the one that has a standby,
 // because an owner without one has committed less; else the one with the later epoch.
 func (c claim) beats(o claim) bool {
-	if olderLog(c.spans, c.head, o.spans, o.head) {
+	if c.isSeniorTo(o.outline) {
 		return true
 	}
-	if olderLog(o.spans, o.head, c.spans, c.head) {
+	if o.isSeniorTo(c.outline) {
 		return false
 	}
 	if c.hasStandby != o.hasStandby {
@@ -59,23 +58,10 @@ func (c claim) beats(o claim) bool {
 	return c.epoch > o.epoch
 }
 
-// olderLog says that two logs have nothing in common, and that a is the older one.
-//
-// A relay that is alone with a publisher, and does not know the topic, begins a new log. That has a few events, and the others' log may
-// have thousands. The few are merged into the thousands: the other way round, old events would push the new ones out of the ring.
-func olderLog(a Lineage, ahead uint64, b Lineage, bhead uint64) bool {
-	if len(a) == 0 || len(b) == 0 || ahead == 0 || a[0].Epoch >= b[0].Epoch {
-		return false
-	}
-	_, shared := common(a, ahead, b, bhead)
-	return !shared
-}
-
 // otherOwner returns an owner that this relay can reach, other than asks, which wants to own the topic. A relay that holds nothing of the
 // topic may still be able to reach the owner that asks has missed: that counts, too.
 func (r *Relay) otherOwner(t *topic, asks, missed string) (c claim, known bool) {
-	l := t.target()
-	c = claim{hasStandby: true, spans: l.spans, head: l.head()}
+	c = claim{hasStandby: true, outline: t.target().outline()}
 	switch {
 	case t.role == owner || t.role == sealed:
 		c.owner, c.epoch, c.hasStandby = r.cfg.Name, t.own.confirmed, t.own.backed

@@ -29,6 +29,8 @@ var messages = [...]message{
 		c.fields(&m.Topic, &m.Lineage, &m.Head, &m.Direct, &m.Serial)
 		c.optional(tagStateFirst, &m.StateFirst)
 		c.optional(tagSkip, &m.Skip)
+		c.birth(&m.birth)
+		c.optional(tagUnusedFor, &m.unusedFor)
 	}),
 	2: of(func(c *coder, m *Begin) {
 		c.fields(&m.Topic, &m.Copy, &m.Owner, &m.Epoch, &m.Goal, &m.Tail, &m.Serial)
@@ -52,8 +54,12 @@ var messages = [...]message{
 	8: of(func(c *coder, m *Published) { c.fields(&m.Topic, &m.Batch, &m.Results) }),
 	9: of(func(c *coder, m *Enlist) {
 		c.fields(&m.Topic, &m.Epoch, &m.Base, &m.Backed, &m.Missed, &m.Lineage, &m.Head)
+		c.birth(&m.birth)
 	}),
-	10: of(func(c *coder, m *Enlisted) { c.fields(&m.Topic, &m.Epoch, &m.Lineage, &m.Head) }),
+	10: of(func(c *coder, m *Enlisted) {
+		c.fields(&m.Topic, &m.Epoch, &m.Lineage, &m.Head)
+		c.birth(&m.birth)
+	}),
 	11: of(func(c *coder, m *Append) { c.fields(&m.Topic, &m.Epoch, &m.Mark, &m.First, &m.Copy, &m.Visible) }),
 	12: of(func(c *coder, m *Ack) { c.fields(&m.Topic, &m.Epoch, &m.Mark) }),
 	13: of(func(c *coder, m *Refuse) { c.fields(&m.Topic, &m.Epoch, &m.Owner, &m.OwnerEpoch) }),
@@ -62,10 +68,14 @@ var messages = [...]message{
 	16: of(func(c *coder, m *Have) {
 		c.fields(&m.Topic, &m.Epoch, &m.Lineage, &m.Head, &m.Owner, &m.OwnerEpoch)
 		c.optional(tagShortUpTo, &m.ShortUpTo)
+		c.birth(&m.birth)
 	}),
 	17: of(func(c *coder, m *Pull) { c.fields(&m.Topic, &m.Epoch, &m.Lineage, &m.Head) }),
 	18: of(func(c *coder, m *Pulled) { c.fields(&m.Topic, &m.Epoch, &m.Copy) }),
-	19: of(func(c *coder, m *Seal) { c.fields(&m.Topic, &m.Epoch) }),
+	19: of(func(c *coder, m *Seal) {
+		c.fields(&m.Topic, &m.Epoch)
+		c.optional(tagUnusedFor, &m.unusedFor)
+	}),
 	20: of(func(c *coder, m *Owned) { c.fields(&m.Topic, &m.Epoch, &m.Seal) }),
 	21: of((*coder).offer),
 	22: of(func(c *coder, m *Adopted) { c.fields(&m.Topic, &m.Serial, &m.Places) }),

@@ -89,6 +89,7 @@ func (c *coder) field(pointer any) {
 	case *Copy:
 		c.fields(&v.Common, &v.Base, &v.Lineage, &v.Records, &v.Marks, &v.Notes, &v.Entries, &v.Ended, &v.Anew, &v.State)
 		c.stateDetail(&v.Detail)
+		c.optionalTime(tagCopyBorn, &v.born)
 	case *Route:
 		c.fields(&v.Found, &v.After, &v.Skip, &v.Lost, &v.Missing, &v.Vanished)
 	case *Position:

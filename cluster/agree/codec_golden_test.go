@@ -118,3 +118,28 @@ func TestGoldenSkipTime(t *testing.T) {
 		t.Error("the file is empty")
 	}
 }
+
+// The fields that release 0.9.0 adds. They are not exported, so the files above cannot hold them.
+func TestGoldenAge(t *testing.T) {
+	born := birth{time: 1_800_000_000_000, epoch: 7}
+	for _, golden := range []struct {
+		message Message
+		bytes   string
+	}{
+		{Follow{Topic: "t", birth: born, unusedFor: 60_000}, "81017400000000460a000780a0f1c2b134070048060003e0d4030000000014"},
+		{Enlist{Topic: "t", birth: born}, "890174000000000000460a000780a0f1c2b13407000000000c"},
+		{Enlisted{Topic: "t", birth: born}, "8a0174000000460a000780a0f1c2b13407000000000c"},
+		{Have{Topic: "t", birth: born}, "9001740000000000460a000780a0f1c2b13407000000000c"},
+		{Seal{Topic: "t", unusedFor: 60_000}, "9301740048060003e0d4030000000008"},
+		{Page{Topic: "t", Copy: Copy{born: born.time}}, "a301740000000000000000000000004709000680a0f1c2b134000000000b"},
+	} {
+		b := AppendMessage(nil, golden.message)
+		if got := hex.EncodeToString(b); got != golden.bytes {
+			t.Errorf("%T:\n got %s\nwant %s", golden.message, got, golden.bytes)
+		}
+		got, err := ParseMessage(b, 0)
+		if d := cmp.Diff(golden.message, got, cmpopts.EquateEmpty(), cmp.Exporter(func(reflect.Type) bool { return true })); d != "" {
+			t.Errorf("%T: %v %s", golden.message, err, d)
+		}
+	}
+}

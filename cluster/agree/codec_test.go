@@ -69,7 +69,7 @@ func TestCodec(t *testing.T) {
 			t.Errorf("%T: %v", m, err)
 			continue
 		}
-		if d := cmp.Diff(m, got, cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(Record{})); d != "" {
+		if d := cmp.Diff(m, got, cmpopts.EquateEmpty(), cmp.Exporter(func(reflect.Type) bool { return true })); d != "" {
 			t.Errorf("%T: %s", m, d)
 		}
 		for cut := range len(b) {

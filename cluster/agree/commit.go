@@ -9,6 +9,7 @@ type ownerState struct {
 	began        instant // when this relay became the owner
 	contested    instant // when there last was reason to expect another owner: this one was alone, or somebody has seen events that it lacks
 	standbySince instant // when the standby was chosen
+	announcedAt  instant // when it last told waiting relays that it is the owner, so that they will send something; zero: they have
 	missed       string  // the previous owner, if no relay has agreed to this one yet
 	told         uint64  // the epoch of the last Ownership; 0: the next one follows when the epoch is confirmed
 
@@ -225,7 +226,7 @@ func (r *Relay) enlist(t *topic, to string) {
 // beginEpoch starts a new epoch of this owner.
 func (r *Relay) beginEpoch(t *topic) {
 	o := t.own
-	o.epoch = r.drawEpoch()
+	o.epoch = r.drawEpoch(t)
 	t.target().begin(o.epoch)
 }
 
@@ -233,8 +234,8 @@ func (r *Relay) beginEpoch(t *topic) {
 func (r *Relay) sendEnlist(t *topic) {
 	o := t.own
 	o.synced, o.mustEnlist, o.enlistedAt, o.flight = false, false, r.now, nil
-	l := t.target()
-	r.send(o.standby, Enlist{Topic(t.name), o.epoch, o.confirmed, o.backed, o.missed, l.spans, l.head()})
+	own := t.target().outline()
+	r.send(o.standby, Enlist{Topic(t.name), o.epoch, o.confirmed, o.backed, o.missed, own.spans, own.head, own.birth})
 	r.at(t, r.now.Add(r.cfg.Silence))
 }
 
@@ -265,7 +266,7 @@ func (r *Relay) onEnlisted(t *topic, from string, m Enlisted) {
 	if o == nil || o.standby != from || o.epoch != m.Epoch || o.synced {
 		return
 	}
-	if r.yieldToOlder(t, m.Lineage, m.Head) {
+	if r.yieldToSenior(t, m.outline()) {
 		return
 	}
 	if !r.mayCopy(t, m.Lineage, m.Head) {
@@ -376,7 +377,7 @@ func (r *Relay) commit(t *topic, seq uint64) {
 }
 
 func (r *Relay) onRefuse(t *topic, from string, m Refuse) {
-	r.sawEpoch(max(m.OwnerEpoch, m.Epoch))
+	r.sawEpoch(t, max(m.OwnerEpoch, m.Epoch))
 	if t.role == candidate && t.cand.epoch == m.Epoch {
 		r.endCandidacy(t)
 		t.up.retry = r.now.Add(r.cfg.Pause)

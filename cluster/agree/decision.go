@@ -64,7 +64,8 @@ type (
 	}
 	// Forget says that this relay has dropped the topic.
 	Forget struct{ Topic string }
-	// Notice reports a change of ownership, a new standby, a fork, a delayed takeover or an old disk's mark, for metrics and logs.
+	// Notice reports a change of ownership, a new standby, a fork, a delayed takeover, an old disk's mark or a
+	// rejected copy, for metrics and logs.
 	Notice struct {
 		Topic  string
 		Name   string

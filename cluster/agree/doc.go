@@ -61,12 +61,17 @@
 // # What a position says
 //
 // Each event has a position, such as 9-5: epoch 9, sequence 5. Sequences count through the whole log. An epoch belongs to one owner with
-// one standby. The owner draws a number above all that it has heard of, and nobody else ever appends events in that epoch. The lineage
+// one standby. The owner draws a number above all that it has heard of for the topic (epochs.go), and
+// nobody else ever appends events in that epoch. The lineage
 // of a log says where each epoch begins:
 //
 //	lineage   7 from 1, 9 from 5        events   7-1 7-2 7-3 7-4 9-5 9-6
 //
 // So two logs that both have 9-5 are equal up to there. Relays compare lineages to find where two logs part (lineage.go).
+//
+// A log remembers the epochs of all events that it keeps, and its last 1,024 that had events. A request or a page of the history names only
+// the last 128, and the receiver of a copy completes and checks that (copy_check.go). A log that is too old to compare loses, and leaves a
+// gap and its values (seniority.go).
 //
 // # When the owner dies
 //
@@ -106,7 +111,7 @@
 // all relays compute the same order. Each owner that is not the first relay in it asks the first to be its standby. That is where they meet:
 //
 //  1. If the relay that is asked knows another owner, it compares the two (claim.go). If their logs have nothing in common,
-//     the owner of the older log stays; else the one that has a standby; else the one with the later epoch. The other steps down, and
+//     the owner of the senior log stays; else the one that has a standby; else the one with the later epoch. The other steps down, and
 //     follows.
 //  2. The log that lost is now a lost branch. Each relay that holds it offers the events after the fork to the owner, which appends those
 //     that it does not have, and answers where each one stands now (merge.go). If both branches changed a key, it appends the
@@ -149,6 +154,6 @@
 //	rules.go memory*.go                              rules by topic, and eviction by age and memory
 //	backlog.go underway.go                           how long a relay waits for an answer on a slow link
 //	vouch.go lag.go                                  whether a log is known to be current
-//	forget.go room.go history.go survey.go           what is dropped, what is on the disk, whether all is safe
+//	forget*.go room.go history.go survey.go          what is dropped, what is on the disk, whether all is safe
 //	absence.go presence.go                           whether a log from an old disk is still the cluster's
 package agree

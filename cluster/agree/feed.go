@@ -100,7 +100,7 @@ func (r *Relay) renewOwnership(feed string, seen uint64) {
 	if t == nil || t.own == nil || seen <= t.own.told || t.own.told == 0 {
 		return
 	}
-	r.sawEpoch(seen)
+	r.sawEpoch(t, seen)
 	o := t.own
 	o.told = 0
 	if t.role == sealed { // if the handover fails, reopen begins a new epoch

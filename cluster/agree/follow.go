@@ -10,6 +10,7 @@ type upstream struct {
 	direct       bool    // it was asked as the owner
 	owner        bool    // it owns the topic: only then may others follow from here
 	skipRegional bool    // the regional parent has failed: ask the owner
+	saidUnused   bool    // in the Follow, and has not taken that back
 	redirects    uint8   // since the last pause
 	logOwner     string  // of the log that is copied, as the parent says
 	leaving      instant // when this relay asked whether it may drop the log; zero: it has not
@@ -72,12 +73,13 @@ func (r *Relay) follow(t *topic) {
 		return
 	}
 	u.parent, u.asked, u.begun, u.live, u.owner, u.direct = to, r.now, false, false, false, direct
-	spans, head := t.copyFrom()
+	own, unusedFor := t.copyFrom(), r.unusedFor(t)
+	u.saidUnused = unusedFor > 0 && r.supports(to, FeatureWatched)
 	r.ticket++
 	u.serial, u.fetch = r.ticket, nil
 	r.send(to, Follow{
-		Topic: Topic(t.name), Lineage: spans, Head: head, Direct: direct, Serial: u.serial,
-		StateFirst: r.wantsStateFirst(t), Skip: r.skipping[t.name],
+		Topic: Topic(t.name), Lineage: own.spans, Head: own.head, Direct: direct, Serial: u.serial,
+		StateFirst: r.wantsStateFirst(t), Skip: r.skipping[t.name], birth: own.birth, unusedFor: unusedFor,
 	})
 	r.at(t, u.asked.Add(r.cfg.Silence))
 }
@@ -167,6 +169,10 @@ func (r *Relay) onBegin(t *topic, from string, m Begin) {
 		*u = upstream{skipRegional: true}
 		return
 	}
+	if r.rejects(t, from, t.target().fit(&m.Copy)) {
+		r.followLater(t)
+		return
+	}
 	if m.InParts {
 		u.fetch = &stateFetch{begin: m}
 		r.askState(t, 0)
@@ -187,6 +193,12 @@ func (r *Relay) onBegin(t *topic, from string, m Begin) {
 	r.onVisible(t, min(m.Copy.Base, m.Goal))
 }
 
+// followLater leaves a parent whose log was rejected. This relay asks the owner after a pause.
+func (r *Relay) followLater(t *topic) {
+	r.send(t.up.parent, Unfollow{Topic(t.name)})
+	t.up = upstream{skipRegional: true, retry: r.now.Add(r.cfg.Silence)}
+}
+
 // knowsLaterOwner reports whether this relay reaches another owner than the parent's, with a later epoch. The parent's may have been
 // replaced during a pause. A copy of its log would make a lost branch of all that was committed since.
 func (r *Relay) knowsLaterOwner(t *topic, m Begin) bool {
@@ -205,6 +217,10 @@ func (r *Relay) onEntries(t *topic, from string, m Entries) {
 	for _, e := range m.Entries {
 		switch {
 		case e.Seq == l.head()+1:
+			if r.rejects(t, from, l.checkNext(e.Position)) {
+				r.followLater(t)
+				return
+			}
 			l.append(&e)
 		case e.Seq > l.head() || l.spans.at(e.Seq) != e.Epoch: // the logs have parted: begin again
 			t.up = upstream{}

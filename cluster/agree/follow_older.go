@@ -1,6 +1,7 @@
 package agree
 
 import (
+	"fmt"
 	"slices"
 
 	"freshet/ringbuf"
@@ -162,10 +163,10 @@ func (r *Relay) advanceBackfill(t *topic) {
 		*b = backfill{upTo: b.upTo, serial: t.up.serial, skip: b.skip}
 		r.send(t.up.parent, olderRequest{Topic(t.name), b.serial, b.upTo.Seq})
 	case b.last == nil || l.visible < b.last.Goal:
-	case !l.isPrecededBy(b.last.Copy.Base, b.entries):
+	case len(b.entries) == 0 || r.rejects(t, t.up.parent, l.fitOlder(&b.last.Copy, b.entries)):
 		r.endBackfill(t, nil)
 	default:
-		t.log = l.rebuild(&b.last.Copy, append(b.entries, l.after(l.base, l.head())...))
+		t.log = l.rebuild(&b.last.Copy, b.last.Copy.Entries)
 		t.log.noteSkip(b.skip)
 		r.endBackfill(t, t.log.ring)
 	}
@@ -179,14 +180,13 @@ func (r *Relay) endBackfill(t *topic, extended *ringbuf.Ring) {
 	t.mark(r) // followers may wait for the same events
 }
 
-// isPrecededBy reports whether entries are all of this log from a sequence up to its base.
-func (l *Log) isPrecededBy(base uint64, entries []Entry) bool {
-	for i := range entries {
-		if entries[i].Seq != base+1+uint64(i) || !l.has(entries[i].Position) {
-			return false
-		}
+// fitOlder makes c a copy of the older entries and this log's. It returns an error unless they precede the log.
+func (l *Log) fitOlder(c *Copy, older []Entry) error {
+	if end := c.Base + uint64(len(older)); end != l.base {
+		return fmt.Errorf("the older events end with event %d, not %d", end, l.base)
 	}
-	return len(entries) > 0 && base+uint64(len(entries)) == l.base
+	c.Lineage, c.Entries = l.spans, append(older, l.after(l.base, l.head())...)
+	return l.fitSharing(c, 0)
 }
 
 // rebuild returns the log that this relay would have by now, had it begun with that copy. entries are
@@ -194,17 +194,17 @@ func (l *Log) isPrecededBy(base uint64, entries []Entry) bool {
 func (l *Log) rebuild(c *Copy, entries []Entry) *Log {
 	next := newLog(l.limits)
 	if c.Base > 0 {
-		next.restart(c.Base, l.spans)
+		next.restart(c.Base, c.Lineage)
 		next.setState(c.State, c.Detail)
 	}
 	next.addRecords(c.Records)
 	for _, m := range slices.Concat(c.Marks, l.newestPulls()) {
 		next.notePull(m)
 	}
+	next.spans, next.ended, next.earliest = c.Lineage.upTo(l.head()), l.ended, l.earliest
 	for _, e := range entries {
 		next.append(&e)
 	}
-	next.spans, next.ended = l.spans, l.ended
 	next.apply(c.Notes)
 	next.apply(l.allNotes(l.head()))
 	if l.visible > next.visible {

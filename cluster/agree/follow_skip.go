@@ -51,6 +51,7 @@ func (l *Log) copyFromState(f Follow) Copy {
 	c := l.copyLogFor(f.Lineage, f.Head, 0)
 	if l.visible > c.Base {
 		c.Base, c.Anew, c.Notes = l.visible, true, l.allNotes(l.visible)
+		c.born = l.born()
 	}
 	return c
 }

@@ -8,6 +8,7 @@ import (
 // forget drops a topic that nobody has used for a while. A follower drops it only if its parent has all of it, an owner only if nothing
 // was published for long.
 func (r *Relay) forget(t *topic) {
+	r.trackUse(t)
 	if t.watched() { // this may be the last call until that ends
 		t.idle = 0
 		return
@@ -93,15 +94,15 @@ func (r *Relay) forgetOwned(t *topic) {
 }
 
 // keepUntil returns when an owner drops a topic that nobody wants: an empty one at once, an ended
-// one when its end need not be known any longer, others when nothing was published for long.
+// one when its end need not be known any longer, others when they have not been used for long.
 func (r *Relay) keepUntil(t *topic) instant {
 	switch {
 	case t.hasEnded():
 		return r.when(t.ended().time()).Add(r.knownFor(t, t.ended()))
 	case t.empty():
-		return max(t.toldOwnerAt.Add(2*r.cfg.Silence), r.keepEmptyUntil(t))
+		return max(t.own.announcedAt.Add(2*r.cfg.Silence), r.keepEmptyUntil(t), r.restUntil(t))
 	}
-	return max(t.idle, t.quiet).Add(r.idleFor(t))
+	return t.lastUse.Add(r.idleFor(t))
 }
 
 // forgetForAll drops an owned topic here and at the standby. It has no followers any more.

@@ -31,7 +31,7 @@ func (r *Relay) handOver(t *topic) {
 		return
 	}
 	t.role, o.sealed = sealed, r.now
-	r.send(to, Seal{Topic(t.name), o.epoch})
+	r.send(to, Seal{Topic(t.name), o.epoch, r.unusedFor(t)})
 	r.at(t, r.now.Add(r.cfg.Silence))
 }
 
@@ -48,18 +48,19 @@ func (r *Relay) settleTime(name string, since instant) time.Duration {
 }
 
 func (r *Relay) onSeal(t *topic, from string, m Seal) {
-	r.sawEpoch(m.Epoch)
+	r.sawEpoch(t, m.Epoch)
 	if s := t.standby; t.role != standby || s.owner != from || s.epoch != m.Epoch || !s.synced || !r.self().State.Active() {
 		r.send(from, Refuse{Topic: Topic(t.name), Epoch: m.Epoch})
 		return
 	}
-	epoch := r.drawEpoch()
+	r.noteUse(t, m.unusedFor)
+	epoch := r.drawEpoch(t)
 	r.send(from, Owned{Topic(t.name), epoch, m.Epoch})
 	r.becomeOwner(t, epoch, "move")
 }
 
 func (r *Relay) onOwned(t *topic, from string, m Owned) {
-	r.sawEpoch(m.Epoch)
+	r.sawEpoch(t, m.Epoch)
 	if t.role == sealed && m.Seal == t.own.epoch {
 		r.stepDown(t, from, m.Epoch, "moved")
 	}

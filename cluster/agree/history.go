@@ -81,7 +81,7 @@ func (r *Relay) Record(topics, bytes int) (list []Recording, rest int) {
 		erased := l.ended.Erased() && !h.ended.Erased()
 		if h.log == l && h.upTo >= l.base && !erased {
 			p.Copy = Copy{
-				Common: h.upTo, Base: h.upTo, Lineage: l.spans.upTo(l.visible), Notes: l.notesAfter(h.noted),
+				Common: h.upTo, Base: h.upTo, Lineage: l.spans.upTo(l.visible).since(h.upTo), Notes: l.notesAfter(h.noted),
 				Entries: l.after(h.upTo, l.visible), Ended: l.ended,
 			}
 			if h.evicted != l.evicted() {
@@ -122,18 +122,23 @@ func (r *Relay) Rerecord(names []string) {
 func (r *Relay) Restore(now time.Time, p Page) {
 	r.set(now)
 	t, c := r.topic(p.About()), p.Copy
+	if r.rejects(t, fromHistory, p.Check()) {
+		t.losePage()
+		return
+	}
 	r.restoreDamage(t, &p)
 	if c.Common == 0 || c.Common != t.log.head() { // the page is the whole log, or follows a hole that was not bridged
 		t.log = newLog(&t.rule.Limits)
+	}
+	if r.rejects(t, fromHistory, t.log.fit(&c)) {
+		t.losePage()
+		return
 	}
 	r.applyCopy(t, c)
 	r.reveal(t, t.log.head())
 	t.log.repeat(p.Evicted)
 	t.restoreHoles(&p)
 	r.memory.restoring = true
-	for _, s := range t.log.spans {
-		r.sawEpoch(s.Epoch)
-	}
 	t.quiet = r.when(time.UnixMilli(p.Changed))
 	has := t.log.recorded()
 	t.recorded = &has
@@ -147,6 +152,9 @@ func (r *Relay) Restored(now time.Time) {
 	r.memory.restoring = false
 	for _, t := range r.sorted() {
 		l, keep := t.log, r.idleFor(t)
+		for _, s := range l.spans {
+			r.epochs.raiseFloor(s.Epoch >> nonceBits)
+		}
 		if l.ended != 0 {
 			keep = r.knownFor(t, l.ended)
 		}
@@ -157,7 +165,7 @@ func (r *Relay) Restored(now time.Time) {
 		}
 		// Each start of a relay begins an epoch. Of those without an entry only the last is needed.
 		for n := len(l.spans); n > 1 && l.spans[n-2].First > l.head(); n-- {
-			l.spans = slices.Delete(l.spans, n-2, n-1)
+			l.spans = slices.Concat(l.spans[:n-2], l.spans[n-1:])
 		}
 		if !r.cfg.Alone { // alone, nobody has what is not here
 			r.doubtRestored(t)

@@ -85,7 +85,9 @@ func (r *Relay) restoreDamage(t *topic, p *Page) {
 	}
 	c, l := &p.Copy, t.log
 	shared, _ := common(l.spans, l.head(), c.Lineage, c.Common)
-	if c.Common == 0 || c.Common == l.head() && (shared == c.Common || len(c.Lineage) == maxSpans) {
+	isIncomparable := l.blank() || len(c.Lineage) >= recentSpans
+	followsLog := c.Common == l.head() && (shared == c.Common || isIncomparable)
+	if c.Common == 0 || followsLog {
 		return
 	}
 	if shared != l.head() { // a lost page had replaced the log
@@ -94,6 +96,15 @@ func (r *Relay) restoreDamage(t *topic, p *Page) {
 	if body := r.gapBody(t.name, t.log.position(t.log.head())); body != nil {
 		r.bridgeHole(t, p, body)
 	}
+}
+
+// fromHistory stands for the sender of a page.
+const fromHistory = "the history"
+
+// losePage is called in place of applying a page.
+func (t *topic) losePage() {
+	t.damage = cmp.Or(t.damage, &damage{})
+	t.damage.Unbounded, t.damage.restored = true, t.log.position(t.log.head())
 }
 
 // restoreHoles is called after a page is applied. It finds the holes that an earlier start has bridged and not settled.
@@ -112,14 +123,22 @@ func (r *Relay) bridgeHole(t *topic, p *Page, body []byte) {
 		bridge = l.copyFor(nil, 0, l.head())
 		bridge.Base, t.log = c.Common-1, newLog(l.limits)
 	}
-	bridge.Lineage = c.Lineage
+	bridge.Lineage, _ = c.lineage()
+	if bridge.Lineage.isShortened() && bridge.Lineage[0].First > bridge.Base+1 { // the epoch of the gap is forgotten
+		bridge.Lineage = slices.Clone(bridge.Lineage)
+		bridge.Lineage[0].First = bridge.Base + 1
+	}
 	gap := Entry{Kind: Gap, Key: r.newKey(), Commit: p.Changed, Body: body}
 	if len(c.Entries) > 0 {
 		gap.Commit = c.Entries[0].Commit
 	}
 	for seq := bridge.Base + 1; seq <= c.Common; seq++ {
-		gap.Position, gap.Number = Position{Epoch: c.Lineage.at(seq), Seq: seq}, seq-bridge.Base
+		gap.Position, gap.Number = Position{Epoch: bridge.Lineage.at(seq), Seq: seq}, seq-bridge.Base
 		bridge.Entries = append(bridge.Entries, gap)
+	}
+	if r.rejects(t, fromHistory, t.log.fit(&bridge)) {
+		t.log = l
+		return
 	}
 	r.receive(t, bridge)
 	r.reveal(t, t.log.head())
@@ -145,13 +164,12 @@ func (r *Relay) RestoreLoss(now time.Time, name string, loss Loss) {
 // holed reports whether the log has gap events where another relay may have the real ones.
 func (t *topic) holed() bool { return t.damage != nil && t.damage.holed == t.target() }
 
-// copyFrom returns the lineage and head after which this relay needs another's log. A log with
-// holes needs all of it.
-func (t *topic) copyFrom() (Lineage, uint64) {
+// copyFrom returns the log after which this relay needs another's. A log with holes needs all of it.
+func (t *topic) copyFrom() outline {
 	if t.holed() {
-		return nil, 0
+		return outline{}
 	}
-	return t.target().spans, t.target().head()
+	return t.target().outline()
 }
 
 // pendingLoss returns the loss that the log does not show yet.

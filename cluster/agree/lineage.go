@@ -1,15 +1,61 @@
 package agree
 
+import (
+	"slices"
+	"sort"
+)
+
 // Span says at which sequence an epoch begins. The epoch has no entry if the next one begins at the same sequence: the owner has replaced
 // its standby, and appended nothing before.
 type Span struct{ Epoch, First uint64 }
 
-// Lineage says where each epoch of a log begins, oldest first.
+// Lineage says where each epoch of a log begins, oldest first. Logs and messages share it, so it is never changed in place.
 type Lineage []Span
 
-// maxSpans limits a lineage. Older epochs are forgotten, and ids of them are unknown then. That is enough for an hour in which the
-// standby changes every thirty seconds.
-const maxSpans = 128
+// These bounds are variables only so that the simulator can lower them.
+var (
+	// recentSpans is how many epochs a request or a page of the history names, and how many releases up to 0.8.0
+	// remember. A longer lineage drops epochs without entries.
+	recentSpans = 128
+	// maxSpans limits a lineage, except for the epochs whose events are kept. Ids of forgotten epochs are unknown.
+	maxSpans = 1024
+	// maxBranches limits how many lost branches a log remembers.
+	maxBranches = 64
+)
+
+// spanMemory is the size of a Span in bytes.
+const spanMemory = 16
+
+// recent returns the last recentSpans epochs.
+func (l Lineage) recent() Lineage { return l[max(0, len(l)-recentSpans):] }
+
+// since returns the recent epochs, and all from that of the entry at seq on.
+func (l Lineage) since(seq uint64) Lineage { return l[min(l.index(seq), len(l)-len(l.recent())):] }
+
+// isShortened reports whether epochs with entries are missing at the beginning.
+func (l Lineage) isShortened() bool { return len(l) > 0 && l[0].First > 1 }
+
+// trimmed applies the bounds to the lineage of a log that keeps the entries after base.
+func (l Lineage) trimmed(base uint64) Lineage {
+	for i := 1; i < len(l)-1 && len(l) > recentSpans; {
+		if l[i].First == l[i+1].First {
+			l = slices.Concat(l[:i], l[i+1:])
+		} else {
+			i++
+		}
+	}
+	return l[min(l.index(base), max(0, len(l)-maxSpans)):]
+}
+
+// lastBefore returns the last sequence that precedes all epochs from the given one on, in a log that ends at head.
+func (l Lineage) lastBefore(epoch, head uint64) uint64 {
+	for _, s := range l {
+		if s.Epoch >= epoch {
+			return s.First - 1
+		}
+	}
+	return head
+}
 
 // find returns the index of an epoch, or -1.
 func (l Lineage) find(epoch uint64) int {
@@ -37,15 +83,18 @@ func (l Lineage) has(p Position, head uint64) bool {
 
 // at returns the epoch of the entry with this sequence. If several epochs begin there, the last one has the entry.
 func (l Lineage) at(seq uint64) uint64 {
-	for i := len(l) - 1; i >= 0; i-- {
-		if l[i].First <= seq {
-			return l[i].Epoch
-		}
+	if len(l) == 0 {
+		return 0
 	}
-	if len(l) > 0 {
-		return l[0].Epoch // before the first entry: the oldest epoch that is known
+	return l[l.index(seq)].Epoch
+}
+
+// index returns the index of that epoch. Before the first entry, that is the oldest one that is known.
+func (l Lineage) index(seq uint64) int {
+	if last := len(l) - 1; last >= 0 && l[last].First <= seq {
+		return last
 	}
-	return 0
+	return max(0, sort.Search(len(l), func(i int) bool { return l[i].First > seq })-1)
 }
 
 // newest returns the epoch that the log is in.
@@ -68,7 +117,7 @@ func (l Lineage) upTo(seq uint64) Lineage {
 // common returns the highest sequence up to which two logs are equal. Only one relay appends in an epoch, so two logs that both have the
 // epoch are equal as far as both have entries of it. If shared is false, they have nothing in common.
 func common(a Lineage, ahead uint64, b Lineage, bhead uint64) (seq uint64, shared bool) {
-	for i := range a {
+	for i := len(a) - 1; i >= 0 && a.last(i, ahead) >= seq; i-- {
 		j := b.find(a[i].Epoch)
 		if j < 0 || a[i].First != b[j].First {
 			continue
@@ -84,9 +133,6 @@ type Branch struct {
 	Epoch, First uint64
 	After        Position
 }
-
-// maxBranches limits how many lost branches a log remembers.
-const maxBranches = 64
 
 // branches lists the epochs that begin after the sequence fork.
 func (l Lineage) branches(fork uint64) []Branch {

@@ -31,7 +31,9 @@ type Log struct {
 	items   *records // the events that origins gave an id
 	highest uint32   // the record in past that raiseHighest changed last
 	isShort bool     // an edge began the log from a state, so other relays may have older events; here to save padding
-	keys    int      // publishers' keys in past
+	keys    int32    // publishers' keys in past
+
+	earliest uint32 // the earliest time at which the log is known to have existed, Unix seconds; 0: none
 
 	rare   *rarities
 	losses *losses
@@ -112,17 +114,7 @@ func (l *Log) before(t time.Time) uint64 {
 
 // begin starts an epoch after the newest entry.
 func (l *Log) begin(epoch uint64) {
-	l.spans = append(slices.Clip(l.spans), Span{epoch, l.head() + 1})
-	if len(l.spans) <= maxSpans {
-		return
-	}
-	for i := 1; i < len(l.spans)-1; i++ { // rather one without an entry
-		if l.spans[i].First == l.spans[i+1].First {
-			l.spans = slices.Delete(slices.Clone(l.spans), i, i+1)
-			return
-		}
-	}
-	l.spans = slices.Clone(l.spans[1:])
+	l.spans = slices.Concat(l.spans, Lineage{{epoch, l.head() + 1}}).trimmed(l.base)
 }
 
 // append adds an entry, whose sequence is head+1. If its epoch is new, it begins there.
@@ -135,6 +127,7 @@ func (l *Log) append(e *Entry) {
 	}
 	l.tail = append(l.tail, *e)
 	l.remember(e)
+	l.noteExisted(e.Commit)
 	if e.ID != "" {
 		put(&l.ids, e.ID, e.Seq)
 	}
@@ -154,7 +147,7 @@ func (l *Log) show(upTo uint64) []Entry {
 	var batch [64]ringbuf.Entry
 	for rest := shown; len(rest) > 0; {
 		ring := l.visibleRing()
-		if head := ring.Head(); head.Seq == 0 && rest[0].Epoch < head.Epoch { // the other side of a partition has begun the topic earlier
+		if l.hasLeftFirstEpoch(rest[0].Epoch) {
 			ring = l.newRing()
 			l.ring = ring
 		}
@@ -183,6 +176,13 @@ func (l *Log) show(upTo uint64) []Entry {
 	}
 	l.visible, l.base = upTo, l.ring.Oldest().Seq()
 	return shown
+}
+
+// hasLeftFirstEpoch reports whether the ring is empty, and has an epoch that does not precede that of its first event.
+// The other side of a partition has begun the topic earlier then.
+func (l *Log) hasLeftFirstEpoch(next uint64) bool {
+	head := l.ring.Head()
+	return head.Seq == 0 && (next < head.Epoch || !l.spans.admits(Span{head.Epoch, 1}))
 }
 
 // visibleRing returns the ring that subscribers read.
@@ -250,6 +250,9 @@ func (l *Log) prefix(seq uint64, spans Lineage) *Log {
 	c.spans = slices.Clone(spans.upTo(seq))
 	c.base = min(l.base, seq)
 	c.visible = c.base
+	if seq > 0 {
+		c.earliest = l.earliest
+	}
 	c.addRecords(l.evictedRecords(seq))
 	kept := l.after(c.base, seq)
 	for i := range kept {
@@ -273,7 +276,7 @@ func (l *Log) restart(base uint64, spans Lineage) {
 	fresh := newLog(l.limits)
 	fresh.base, fresh.visible, fresh.ended = base, base, l.ended
 	fresh.spans = slices.Clone(spans.upTo(base))
-	fresh.lost = l.lost
+	fresh.lost, fresh.earliest = l.lost, l.earliest
 	fresh.noteVanished(l.rare.vanishedFrom()...)
 	fresh.noteGone(l.rare.goneEvent())
 	fresh.runs, fresh.past, fresh.items, fresh.keys = l.runs, l.past, l.items, l.keys

@@ -220,10 +220,12 @@ func (l *Log) isOldestItemRecent(now time.Time, keyAge time.Duration) bool {
 	return isFeedRecent && newest-oldest <= recentItemSeconds && l.items.len() <= mostRecentItems
 }
 
-// weighRecords makes the memory of the records count towards the ring's.
+// weighRecords makes the memory of the records and of a long lineage count towards the ring's.
 func (l *Log) weighRecords() {
 	if l.ring != nil {
-		l.ring.SetBeside((l.runs.len() + l.items.len() + l.past.len()) * recordMemory)
+		records := l.runs.len() + l.items.len() + l.past.len()
+		olderSpans := len(l.spans) - len(l.spans.recent())
+		l.ring.SetBeside(records*recordMemory + olderSpans*spanMemory)
 	}
 }
 

@@ -42,7 +42,7 @@ type router struct {
 const mergeWindow = 24 * 60 * 60 // s
 
 // tooOldToMerge says that a branch which ends in this epoch will not be merged any more. An epoch contains the time when it was drawn,
-// and where a log forks, one of the two sides draws one.
+// and where a log forks, one of the two sides draws one. An epoch that is ahead of the clock only prolongs the wait.
 func (c *router) tooOldToMerge(epoch uint64) bool {
 	return c.now > int64(max(epoch, c.spans.newest())>>nonceBits)+mergeWindow
 }
@@ -50,7 +50,7 @@ func (c *router) tooOldToMerge(epoch uint64) bool {
 // router returns a router for the log as it is now.
 func (l *Log) router() *router {
 	return &router{
-		spans: slices.Clone(l.spans), lost: slices.Clone(l.lost), vanished: l.rare.vanishedFrom(), base: l.base, visible: l.visible, head: l.head(),
+		spans: l.spans, lost: slices.Clone(l.lost), vanished: l.rare.vanishedFrom(), base: l.base, visible: l.visible, head: l.head(),
 		placed:       slices.Clone(l.rare.aliases(l.base, l.head())),
 		values:       slices.Clone(l.rare.originalsUpTo(l.head())[len(l.rare.originalsUpTo(l.base)):]),
 		evictedValue: l.rare.newestOriginal(l.base),

@@ -91,11 +91,15 @@ func (l *Log) setState(values []Entry, detail *StateDetail) {
 	if l.ring == nil && l.visible == 0 {
 		return
 	}
+	if len(values) > 0 {
+		l.noteExisted(values[0].Commit)
+	}
 	events := appendEvents(nil, values)
 	if detail == nil {
 		l.visibleRing().SetState(events)
 		return
 	}
+	l.noteExisted(detail.LastEvent)
 	events = appendEvents(events, detail.Others)
 	slices.SortFunc(events, func(a, b ringbuf.Event) int { return cmp.Compare(a.At.Seq, b.At.Seq) })
 	l.visibleRing().Restore(ringbuf.Checkpoint{Events: events, Changed: detail.Changed, Horizon: detail.Horizon, LastEvent: detail.LastEvent})

@@ -90,14 +90,14 @@ func TestEventsEvictedBetweenTwoMerges(t *testing.T) {
 
 // The checker must know of such evictions, although no log remembers the events in the end.
 func TestScheduleThatEvictsBetweenTwoMerges(t *testing.T) {
-	w := newWorld(9814080)
+	w := newWorld(9913740)
 	if failure := w.run(); failure != "" {
 		t.Fatal(failure)
 	}
-	evicted := w.check.evictedUnseen["b"]
+	evicted := w.check.evictedUnseen["a"]
 	clear(w.check.evictedUnseen)
 	for key := range evicted {
-		if !w.check.forgotten("b", key) {
+		if !w.check.forgotten("a", key) {
 			return
 		}
 	}

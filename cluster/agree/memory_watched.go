@@ -1,7 +1,8 @@
 package agree
 
 // Watched tells the standby whether the owner or its followers have subscribers, and the owner the
-// same of the standby. Neither follows the other, so they would not know otherwise.
+// same of the standby. Neither follows the other, so they would not know otherwise. A follower sends it
+// without an epoch; see forget_use.go.
 type Watched struct {
 	Topic
 	Epoch uint64
@@ -37,6 +38,10 @@ func (r *Relay) shareWatched(t *topic) {
 }
 
 func (r *Relay) onWatched(t *topic, from string, m Watched) {
+	if m.Epoch == 0 {
+		r.onFollowerUsed(t, from)
+		return
+	}
 	name, epoch, w := t.partner()
 	if w != nil && name == from && epoch == m.Epoch {
 		w.heard = m.On

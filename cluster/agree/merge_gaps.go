@@ -13,6 +13,7 @@ import (
 // Its last_event_id and oldest_id are empty. The causes:
 //
 //   - One side evicted events before the merge. The other side's subscribers get the gap.
+//   - One side's log is too old to compare, so nobody knows whether the other side has had its events.
 //   - A subscriber resumed with an origin's id that both sides had after different events, or the sides
 //     used one id for different events. No relay knows who changed sides, so all get the gap.
 //   - Either side has forgotten a value or a removal since the fork, so a key may be stale. A log
@@ -47,6 +48,32 @@ func (r *Relay) appendGap(t *topic, cause string) {
 	e, l := t.gapEntry(ringbuf.GapUnknown, cause), t.target()
 	if _, told := l.findPublication(&e.Key, 0); told == nil && t.hasSubscribers() && !t.ended().Erased() {
 		r.appendMerged(t, e)
+	}
+}
+
+// incomparable is valueOnly for the values of a log that is too old to compare.
+var incomparable = FeedMark{Name: "incomparable:"}
+
+// keepLostBranch is keepUnmerged for a log that a copy replaces. Events that are too old to compare are not offered,
+// since subscribers would get them again. Like evicted ones, they leave their values and a gap.
+func (r *Relay) keepLostBranch(t *topic, c *Copy) {
+	l := t.target()
+	if c.Common > 0 || t.holed() {
+		t.keepUnmerged(l, c.Common)
+		return
+	}
+	fork, isShared := common(l.spans, l.head(), c.Lineage, c.Base) // the sender saw only the recent epochs
+	if isShared || !t.hasSubscribers() {
+		t.keepUnmerged(l, fork)
+		return
+	}
+	upTo, first := r.incomparableUpTo(t, c), len(t.unmerged)
+	l.evict(upTo)
+	t.keepUnmerged(l, 0)
+	for i := first; i < len(t.unmerged); i++ {
+		if e := &t.unmerged[i]; e.Seq <= upTo && e.Feed == valueOnly && !ringbuf.IsControl(e.Body) {
+			e.Feed = incomparable
+		}
 	}
 }
 

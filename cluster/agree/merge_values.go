@@ -196,10 +196,21 @@ func (m *valueMerge) mayBeUnfinished(e *Entry) bool {
 
 // dropped takes an offered entry that counts only as a value, and is not appended.
 func (m *valueMerge) dropped(e *Entry) {
+	if e.Feed == incomparable && m.mayHaveRemoved(e) {
+		m.uncertain = true
+		return
+	}
 	c, _ := m.enter(e)
 	if m.uncertain = m.uncertain || m.snapshot; c != nil && c.last != nil && !bytes.Equal(c.last.body, e.Body) {
 		c.restate = c.restate || !c.restated
 	}
+}
+
+// mayHaveRemoved reports whether the log lacks an entry's key, and has forgotten changes.
+func (m *valueMerge) mayHaveRemoved(e *Entry) bool {
+	key, _ := ringbuf.KeyOf(e.Body)
+	_, isKnown := m.newest(string(key))
+	return !isKnown && m.log.forgotChangeAfter(0)
 }
 
 // restatements returns the winners that some subscriber would not end on.

@@ -22,6 +22,8 @@ type Copy struct {
 	Anew    bool         // the receiver lacks entries before Base, or has others after Common: State replaces its state
 	State   []Entry      // the newest event of each key
 	Detail  *StateDetail // with Anew; nil: the sender speaks protocol 1
+
+	born int64 // birth.time, if the receiver gets neither the first event nor has it
 }
 
 // Following.
@@ -36,6 +38,9 @@ type (
 
 		StateFirst bool // the sender can fetch the older events later; see follow_older.go
 		Skip       bool // it wants the state in place of the events that it lacks; see follow_skip.go
+
+		birth     birth
+		unusedFor uint64 // milliseconds; 0: it is in use, or the sender does not say. See forget_use.go
 	}
 	// Begin answers Follow. Entries come next.
 	Begin struct {
@@ -125,12 +130,14 @@ type (
 		Missed      string // the previous owner, if the sender took over from it and nobody has agreed yet
 		Lineage     Lineage
 		Head        uint64
+		birth       birth
 	}
 	Enlisted struct {
 		Topic
 		Epoch   uint64
 		Lineage Lineage
 		Head    uint64
+		birth   birth
 	}
 	// Append brings the standby the log's next entries. The first one in an epoch has a whole Copy, later ones only Notes, Entries and
 	// Ended.
@@ -182,6 +189,7 @@ type (
 		OwnerEpoch uint64
 
 		ShortUpTo uint64 // an edge began its log after this sequence, though there were older events; 0: it did not
+		birth     birth
 	}
 	// Waive says that the sender will not become the owner, so the promise that it got does not count any more.
 	Waive struct {
@@ -208,6 +216,8 @@ type (
 	Seal struct {
 		Topic
 		Epoch uint64
+
+		unusedFor uint64 // as in Follow
 	}
 	// Owned answers Seal: the sender now owns the topic, in Epoch.
 	Owned struct {

@@ -12,13 +12,15 @@ type child struct {
 	visible uint64 // it knows that this relay shows entries up to here
 	ended   Ending
 	older   *olderRequest // not answered yet; nil: there is none
+
+	isUnused bool // see forget_use.go
 }
 
 // serves says whether a relay may follow from here. Only the owner, the standby, and those that follow the owner itself serve others. So
 // there are at most three levels, and relays cannot follow one another in a ring, even if they disagree about who is here.
 func (r *Relay) serves(t *topic, f Follow) bool {
-	if l := t.target(); t.role != owner && olderLog(f.Lineage, f.Head, l.spans, l.head()) {
-		return false // the owner must see this older log
+	if t.role != owner && f.outline().isSeniorTo(t.target().outline()) {
+		return false // the owner must see this log
 	}
 	switch t.role {
 	case owner:
@@ -34,7 +36,8 @@ func (r *Relay) serves(t *topic, f Follow) bool {
 func (r *Relay) onFollow(t *topic, from string, m Follow) {
 	delete(t.children, from)
 	delete(t.waiting, from)
-	if r.yieldToOlder(t, m.Lineage, m.Head) {
+	r.noteUse(t, m.unusedFor)
+	if r.yieldToSenior(t, m.outline()) {
 		put(&t.awaitOwner, from, true)
 		return
 	}
@@ -127,14 +130,14 @@ func (r *Relay) serve(t *topic, to string, f Follow) {
 	switch t.role {
 	case owner:
 		b.Owner, b.Epoch = r.cfg.Name, t.own.epoch
+		t.own.announcedAt = 0
 	case standby:
 		b.Owner, b.Epoch = t.standby.owner, t.standby.epoch
 	}
 	if p := r.peers[to]; p != nil && p.Role == Edge {
 		b.Copy.Records = nil // an edge never owns a topic, and so never looks for repetitions
 	}
-	t.toldOwnerAt = 0
-	put(&t.children, to, &child{sent: c.Base, noted: l.noted(), visible: min(c.Base, l.visible), ended: c.Ended})
+	put(&t.children, to, &child{sent: c.Base, noted: l.noted(), visible: min(c.Base, l.visible), ended: c.Ended, isUnused: f.unusedFor > 0})
 	r.send(to, b)
 	t.mark(r)
 }
@@ -152,7 +155,10 @@ func (l *Log) copyFor(spans Lineage, head, upTo uint64) Copy {
 func (l *Log) copyLogFor(spans Lineage, head, upTo uint64) (c Copy) {
 	c.Common, _ = common(l.spans, l.head(), spans, head)
 	c.Base = max(c.Common, l.base)
-	c.Lineage = l.spans
+	c.Lineage = l.spans.since(c.Common)
+	if c.Common == 0 && c.Base > 0 {
+		c.born = l.born()
+	}
 	c.Records = l.evictedRecords(upTo)
 	c.Marks = l.newestPulls()
 	c.Notes = l.allNotes(c.Common)
@@ -215,8 +221,8 @@ func (r *Relay) dismissChildren(t *topic) {
 
 // announceOwner tells the relays that asked here who owns the topic.
 func (r *Relay) announceOwner(t *topic, newOwner string, epoch uint64) {
-	if len(t.awaitOwner) > 0 && newOwner == r.cfg.Name {
-		t.toldOwnerAt = r.now
+	if len(t.awaitOwner) > 0 && t.own != nil {
+		t.own.announcedAt = r.now
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.awaitOwner)) {
 		delete(t.awaitOwner, name)

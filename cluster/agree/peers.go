@@ -96,6 +96,7 @@ func (r *Relay) LinkUp(now time.Time, name string) {
 // end alone would drop followers that do not know it.
 func (r *Relay) LinkDown(now time.Time, name string) {
 	r.set(now)
+	r.expectPartition()
 	if p := r.peers[name]; p != nil {
 		if p.link = linkDown; p.via != "" {
 			return

@@ -50,14 +50,13 @@ type Config struct {
 
 // Relay is one relay's part of the protocol. One goroutine calls its methods. After each call, Take returns what to send and to do.
 type Relay struct {
-	cfg          Config
-	clock        time.Time // of the current call
-	now          instant   // the same
-	began        time.Time // of the first call
-	highestEpoch uint64    // of all that this relay has heard of
-	ticket       uint64    // the last number given to a request or used for a key
-	key          Key       // of events that clients publish here without a key
-	counted      uint64    // the highest number given under key in a topic that was dropped here since
+	cfg     Config
+	clock   time.Time // of the current call
+	now     instant   // the same
+	began   time.Time // of the first call
+	ticket  uint64    // the last number given to a request or used for a key
+	key     Key       // of events that clients publish here without a key
+	counted uint64    // the highest number given under key in a topic that was dropped here since
 
 	peers       map[string]*peer   // by name; see peers.go
 	views       uint64             // counts changes of who is here and who can be reached
@@ -88,6 +87,7 @@ type Relay struct {
 	swept    instant                // when old promises were last dropped
 
 	takeovers takeoverDebts
+	epochs    epochCounters
 
 	endAnswers map[string][]endAnswer // by topic; kept here so that an idle topic does not pay for them
 	backfills  map[string]*backfill   // the same
@@ -392,13 +392,6 @@ func (r *Relay) sorted() []*topic {
 	}
 	return list
 }
-
-func (r *Relay) drawEpoch() uint64 {
-	r.highestEpoch = nextEpoch(r.highestEpoch, r.clock.Unix(), r.cfg.Nonce)
-	return r.highestEpoch
-}
-
-func (r *Relay) sawEpoch(epoch uint64) { r.highestEpoch = max(r.highestEpoch, epoch) }
 
 // at has reconcile look at the topic at a time, or earlier.
 func (r *Relay) at(t *topic, when instant) {

@@ -97,8 +97,9 @@ func (t *topic) assumeResumes() {
 	if !l.showsOriginIDs() {
 		return
 	}
-	for i, s := range l.spans {
-		if last := l.spans.last(i, l.head()); last >= s.First {
+	recent := l.spans.recent()
+	for i, s := range recent {
+		if last := recent.last(i, l.head()); last >= s.First {
 			t.noteResumes(Range{s.Epoch, s.First, last})
 		}
 	}

@@ -103,13 +103,18 @@ func (s *scenario) log(name string) *Log        { return s.relays[name].topics[s
 
 // start starts a relay from its disk, or restarts it, without links.
 func (s *scenario) start(name string) {
+	s.load(name)
+	s.relays[name].View(s.clock(name), s.members(name))
+}
+
+// load is start for a relay that owns nothing until it is connected.
+func (s *scenario) load(name string) {
 	if r := s.relays[name]; r != nil {
 		s.disks[name].flush(r)
 	}
 	s.ticket++
 	r := New(Config{Name: name, Nonce: uint32(s.ticket), History: true, Rules: &ringbuf.Rules{Default: s.rule}})
 	s.disks[name].restore(r, s.clock(name))
-	r.View(s.clock(name), s.members(name))
 	s.relays[name], s.side[name] = r, name
 }
 

@@ -12,6 +12,8 @@ import (
 
 // checker watches every message, every decision, and what every subscriber gets.
 type checker struct {
+	precedes map[Span]Span // see noteLineages
+
 	w             *world
 	failure       string
 	places        map[string]map[Position]string // topic -> position -> event: only one relay appends in an epoch

@@ -145,6 +145,7 @@ func (n *node) input(do func()) {
 // drain carries out what the protocol decides.
 func (n *node) drain() {
 	for {
+		n.w.check.noteLineages(n.r)
 		out := n.r.Take()
 		if len(out.Messages)+len(out.Decisions) == 0 {
 			break

@@ -59,7 +59,7 @@ func (c *checker) finalTopic(topic string) {
 	}
 	c.endKept(topic)
 	t := own.r.topics[topic]
-	l := t.target()
+	l := c.withWholeLineage(t.target())
 	if order := Order(topic, own.r.members(true)); len(order) > 0 && order[0].Name != own.name {
 		c.fail("%s owns %s at the end, and %s should", own.name, topic, order[0].Name)
 	} else if len(order) > 1 && !t.needsNoStandby() {

@@ -12,9 +12,9 @@ type standbyState struct {
 
 // onEnlist makes this relay the standby, unless it knows an owner with a better claim or has promised to wait for one.
 func (r *Relay) onEnlist(t *topic, from string, m Enlist) {
-	r.sawEpoch(m.Epoch)
+	r.sawEpoch(t, m.Epoch)
 	refuse := Refuse{Topic: Topic(t.name), Epoch: m.Epoch}
-	asks := claim{owner: from, epoch: m.Base, hasStandby: m.Backed, spans: m.Lineage, head: m.Head}
+	asks := claim{owner: from, epoch: m.Base, hasStandby: m.Backed, outline: m.outline()}
 	if other, known := r.otherOwner(t, from, m.Missed); known && !asks.beats(other) {
 		refuse.Owner, refuse.OwnerEpoch = other.owner, other.epoch
 		t.promise = t.promise.waived(from, m.Epoch) // it will step down
@@ -54,16 +54,16 @@ func (r *Relay) becomeStandby(t *topic, from string, m Enlist) {
 	t.standby = standbyState{owner: from, epoch: m.Epoch}
 	t.knownOwner, t.knownEpoch = from, m.Epoch
 	r.announceOwner(t, from, m.Epoch)
-	spans, head := t.copyFrom()
+	own := t.copyFrom()
 	if r.cfg.StateFirst && t.needsWholeCopy(m) { // it ends in a Backfill
-		spans, head, t.standby.asksForAll = nil, 0, true
+		own, t.standby.asksForAll = outline{}, true
 	}
 	delete(r.skipping, t.name)
-	r.send(from, Enlisted{Topic(t.name), m.Epoch, spans, head})
+	r.send(from, Enlisted{Topic(t.name), m.Epoch, own.spans, own.head, own.birth})
 }
 
 func (r *Relay) onAppend(t *topic, from string, m Append) {
-	r.sawEpoch(m.Epoch)
+	r.sawEpoch(t, m.Epoch)
 	s := &t.standby
 	if t.role != standby || s.owner != from || s.epoch != m.Epoch || !s.synced && !m.First {
 		refuse := Refuse{Topic: Topic(t.name), Epoch: m.Epoch}
@@ -74,6 +74,10 @@ func (r *Relay) onAppend(t *topic, from string, m Append) {
 		return
 	}
 	if m.First {
+		if r.rejects(t, from, t.fitFirstAppend(&m.Copy)) {
+			r.send(from, Refuse{Topic: Topic(t.name), Epoch: m.Epoch})
+			return
+		}
 		t.goal = m.Visible
 		if s.asksForAll {
 			s.asksForAll = false
@@ -86,7 +90,7 @@ func (r *Relay) onAppend(t *topic, from string, m Append) {
 	} else {
 		l := t.target()
 		for _, e := range m.Copy.Entries {
-			if e.Seq != l.head()+1 {
+			if e.Seq != l.head()+1 || r.rejects(t, from, l.checkNext(e.Position)) {
 				s.synced = false
 				r.send(from, Refuse{Topic: Topic(t.name), Epoch: m.Epoch})
 				return
@@ -103,6 +107,14 @@ func (r *Relay) onAppend(t *topic, from string, m Append) {
 	if m.Mark != 0 {
 		r.send(from, Ack{Topic(t.name), m.Epoch, m.Mark})
 	}
+}
+
+// fitFirstAppend is Log.fit for a standby. One that has asked for the whole log still shares its own part of it.
+func (t *topic) fitFirstAppend(c *Copy) error {
+	if t.standby.asksForAll {
+		return t.log.fitSharing(c, t.log.head())
+	}
+	return t.target().fit(c)
 }
 
 // revealAcknowledged lets a publisher read its own write at the standby. The owner's answer proves

@@ -26,7 +26,12 @@ func (r *Relay) startTakeover(t *topic) {
 		return
 	}
 	t.role, t.up, t.standby = candidate, upstream{}, standbyState{}
-	t.cand = &candidateState{epoch: r.drawEpoch(), asked: map[string]bool{}, answers: map[string]Have{}}
+	r.inquireAll(t)
+}
+
+// inquireAll asks the other relays, under a new epoch.
+func (r *Relay) inquireAll(t *topic) {
+	t.cand = &candidateState{epoch: r.drawEpoch(t), asked: map[string]bool{}, answers: map[string]Have{}}
 	for _, m := range r.members(false) {
 		if m.Name != r.cfg.Name {
 			r.inquire(t, m.Name)
@@ -45,7 +50,7 @@ func (r *Relay) inquire(t *topic, name string) {
 
 // onInquire gives a promise and says what is held here, or names an owner that can still be reached.
 func (r *Relay) onInquire(t *topic, from string, m Inquire) {
-	r.sawEpoch(m.Epoch)
+	r.sawEpoch(t, m.Epoch)
 	if c, known := r.otherOwner(t, from, m.Missed); known {
 		r.send(from, Have{Topic: Topic(t.name), Epoch: m.Epoch, Owner: c.owner, OwnerEpoch: c.epoch})
 		if t.own != nil { // it may have been paused, and not be the owner any more
@@ -76,7 +81,8 @@ func (r *Relay) onInquire(t *topic, from string, m Inquire) {
 	t.unlearnOwner(from)
 	t.promise = promise{epoch: m.Epoch, to: from, before: t.promise.waived(from, m.Epoch).lasting(m.Epoch)}
 	l := t.target()
-	r.send(from, Have{Topic: Topic(t.name), Epoch: m.Epoch, Lineage: l.spans, Head: l.head(), ShortUpTo: l.shortUpTo()})
+	own := l.outline()
+	r.send(from, Have{Topic: Topic(t.name), Epoch: m.Epoch, Lineage: own.spans, Head: own.head, ShortUpTo: l.shortUpTo(), birth: own.birth})
 }
 
 // ranksBefore says that relay a comes before b in the topic's order. Relays that may not own it come last.
@@ -107,6 +113,11 @@ func (r *Relay) onHave(t *topic, from string, m Have) {
 		if r.endCandidacy(t); !r.reachable(m.Owner) { // wait for a detour
 			t.up.retry = r.now.Add(r.cfg.Pause)
 		}
+		return
+	}
+	if newest := m.Lineage.newest(); newest > c.epoch { // the next takeover would prefer that log to this relay's
+		r.sawEpoch(t, newest)
+		r.inquireAll(t)
 		return
 	}
 	c.answers[from] = m
@@ -150,10 +161,10 @@ func (r *Relay) decideTakeover(t *topic) {
 		}
 	}
 	l := t.target()
-	top := claim{epoch: l.spans.newest(), spans: l.spans, head: l.head()}
+	top := claim{epoch: l.spans.newest(), outline: l.outline()}
 	for _, name := range slices.Sorted(maps.Keys(c.answers)) {
 		a := c.answers[name]
-		other := claim{epoch: a.Lineage.newest(), spans: a.Lineage, head: a.Head}
+		other := claim{epoch: a.Lineage.newest(), outline: a.outline()}
 		if other.beats(top) || other.epoch == top.epoch && other.head > top.head {
 			top, c.fetchFrom = other, name
 		}
@@ -172,8 +183,8 @@ func (r *Relay) decideTakeover(t *topic) {
 		r.becomeOwner(t, c.epoch, "takeover")
 		return
 	}
-	spans, head := t.copyFrom()
-	r.send(c.fetchFrom, Pull{Topic(t.name), c.epoch, spans, head})
+	own := t.copyFrom()
+	r.send(c.fetchFrom, Pull{Topic(t.name), c.epoch, own.spans, own.head})
 	c.until = r.now.Add(r.answerTimeout() + r.distance(c.fetchFrom))
 	r.at(t, c.until)
 }
@@ -196,7 +207,7 @@ func (r *Relay) onPulled(t *topic, from string, m Pulled) {
 	if t.role != candidate || t.cand.epoch != m.Epoch || t.cand.fetchFrom != from {
 		return
 	}
-	if t.repairsNothing(from, &m.Copy) { // choose again, as if the sender had no log
+	if r.rejects(t, from, t.target().fit(&m.Copy)) || t.repairsNothing(from, &m.Copy) { // choose again, as if the sender had no log
 		t.cand.answers[from], t.cand.fetchFrom = Have{}, ""
 		r.decideTakeover(t)
 		return
@@ -224,6 +235,7 @@ func (r *Relay) becomeOwner(t *topic, epoch uint64, reason string) {
 	}
 	if cand != nil {
 		r.countTakeover(t)
+		r.noteUse(t, 0)
 	}
 	l := t.target()
 	t.rerouteUpTo = max(t.rerouteUpTo, l.head())
@@ -255,7 +267,7 @@ func (r *Relay) stepDown(t *topic, newOwner string, epoch uint64, reason string)
 		r.publishEnd(t, ending)
 	}
 	r.dismissChildren(t)
-	r.sawEpoch(epoch)
+	r.sawEpoch(t, epoch)
 	t.knownOwner, t.knownEpoch = newOwner, epoch
 	r.announceOwner(t, t.knownOwner, t.knownEpoch)
 	r.decide(Notice{t.name, reason, newOwner})
@@ -267,7 +279,7 @@ func (r *Relay) stepDown(t *topic, newOwner string, epoch uint64, reason string)
 // must have them first. Expiries and the results of snapshots are dropped: the new owner derives them anew, from its own state.
 func (r *Relay) withdraw(t *topic, derived *derivations) {
 	var again []submission
-	for _, e := range t.cutUnseen(uint64(r.cfg.Nonce)) {
+	for _, e := range t.cutUnseen(uint64(r.nonceFor(t))) {
 		if !derived.includes(&e) && r.clock.Sub(time.UnixMilli(e.Commit)) < r.cfg.KeyAge {
 			again = append(again, submission{entries: []Entry{e}, until: r.now.Add(r.cfg.Patience)})
 		}
@@ -291,10 +303,9 @@ func (t *topic) cutUnseen(nonce uint64) []Entry {
 	return l.cut(keep)
 }
 
-// yieldToOlder makes an owner a candidate if another relay holds an older log, see olderLog. It says whether that is so.
-func (r *Relay) yieldToOlder(t *topic, spans Lineage, head uint64) bool {
-	l := t.target()
-	if t.role != owner || !olderLog(spans, head, l.spans, l.head()) {
+// yieldToSenior makes an owner a candidate if another relay holds a senior log. It says whether that is so.
+func (r *Relay) yieldToSenior(t *topic, other outline) bool {
+	if t.role != owner || !other.isSeniorTo(t.target().outline()) {
 		return false
 	}
 	r.stepDown(t, "", 0, "met")

@@ -66,23 +66,23 @@ type topic struct {
 	settled instant // since when the log is complete; zero: it is not
 	idle    instant // since when nobody wants the topic; zero: somebody does
 	quiet   instant // when something new was last shown
+	lastUse instant // see forget_use.go; zero: it is in use
 
-	children    map[string]*child   // relays that follow from here
-	waiting     map[string]Follow   // relays that asked to follow, and are served when that is possible
-	awaitOwner  map[string]bool     // relays to tell who owns the topic, when that is known
-	toldOwnerAt instant             // when this owner last told them, so that they will send something; zero: they have
-	up          upstream            // as a follower
-	standby     standbyState        // as the standby
-	own         *ownerState         // as the owner, also when sealed
-	cand        *candidateState     // as a candidate
-	offer       *offerState         // of unmerged, to the owner; nil: none is under way
-	outbox      outbox              // publishes accepted here
-	resumes     []*resume           // subscribers that wait to learn where they go on
-	resumed     *resumeRecord       // see resume_audit.go; nil: it is empty
-	feeds       map[string]feedPull // as the owner: see feed.go
-	early       map[uint64]int64    // as the owner: see noteFormerPull; by Entry.Sum, the time of the commit in Unix milliseconds
-	want        *wantState          // see source.go; nil: no pull is wanted here
-	wants       map[string]Want     // as the owner: see source.go; by relay, what this process was not told yet
+	children   map[string]*child   // relays that follow from here
+	waiting    map[string]Follow   // relays that asked to follow, and are served when that is possible
+	awaitOwner map[string]bool     // relays to tell who owns the topic, when that is known
+	up         upstream            // as a follower
+	standby    standbyState        // as the standby
+	own        *ownerState         // as the owner, also when sealed
+	cand       *candidateState     // as a candidate
+	offer      *offerState         // of unmerged, to the owner; nil: none is under way
+	outbox     outbox              // publishes accepted here
+	resumes    []*resume           // subscribers that wait to learn where they go on
+	resumed    *resumeRecord       // see resume_audit.go; nil: it is empty
+	feeds      map[string]feedPull // as the owner: see feed.go
+	early      map[uint64]int64    // as the owner: see noteFormerPull; by Entry.Sum, the time of the commit in Unix milliseconds
+	want       *wantState          // see source.go; nil: no pull is wanted here
+	wants      map[string]Want     // as the owner: see source.go; by relay, what this process was not told yet
 }
 
 // topic returns a topic, which begins to exist if it does not.
@@ -91,7 +91,7 @@ func (r *Relay) topic(name string) *topic {
 		return t
 	}
 	rule := r.ruleFor(name)
-	t := &topic{name: name, rule: rule, log: newLog(&rule.Limits), idle: r.now}
+	t := &topic{name: name, rule: rule, log: newLog(&rule.Limits), idle: r.now, lastUse: neverUsed}
 	if r.displaced.has(name) {
 		t.log.markPartial(0)
 	}
@@ -116,8 +116,13 @@ func (t *topic) empty() bool { return t.target().head() == 0 && !t.hasEnded() }
 
 // wanted says whether somebody here, or a relay that follows from here, needs the topic's events.
 func (t *topic) wanted() bool {
-	return t.open || t.pinned || t.want != nil || len(t.children)+len(t.waiting)+len(t.resumes)+len(t.awaitOwner) > 0 ||
+	return t.isWantedHere() || len(t.children)+len(t.waiting)+len(t.awaitOwner) > 0 ||
 		t.damage != nil && t.log.blank() // only other relays can say what the disk has lost
+}
+
+func (t *topic) isWantedHere() bool {
+	hasSubscribers := t.open || len(t.resumes) > 0
+	return hasSubscribers || t.pinned || t.want != nil
 }
 
 // Open says that there are subscribers here; with pin, that this relay itself needs the topic.
@@ -242,7 +247,7 @@ func (r *Relay) expire(t *topic) {
 	}
 	keys := 0
 	if t.own != nil {
-		keys = l.keys
+		keys = int(l.keys)
 	}
 	r.keys += keys - int(t.keys)
 	t.keys = int32(keys)
@@ -262,7 +267,7 @@ func (r *Relay) complete(t *topic) bool {
 }
 
 // receive takes over a copy of another relay's log. If this log has events after the point up to which both agree, it has forked: they
-// are offered to the owner, and the copy is staged.
+// are offered to the owner, and the copy is staged. The copy must have passed Log.fit.
 func (r *Relay) receive(t *topic, c Copy) {
 	t.target().retractVanished(c.Lineage)
 	r.applyCopy(t, c)
@@ -272,7 +277,7 @@ func (r *Relay) receive(t *topic, c Copy) {
 func (r *Relay) applyCopy(t *topic, c Copy) {
 	l := t.target()
 	if l.head() > c.Common { // a fork; also what was not shown is offered
-		t.keepUnmerged(l, c.Common)
+		r.keepLostBranch(t, &c)
 		lost := l.spans.branches(c.Common)
 		next := l.prefix(c.Common, c.Lineage)
 		for _, b := range lost {
@@ -295,6 +300,7 @@ func (r *Relay) applyCopy(t *topic, c Copy) {
 		}
 		l.restart(c.Base, c.Lineage)
 	}
+	l.noteExisted(c.born)
 	if c.Anew {
 		l.setState(c.State, c.Detail)
 	}
@@ -303,12 +309,13 @@ func (r *Relay) applyCopy(t *topic, c Copy) {
 		l.notePull(m)
 	}
 	r.hearEnd(t, c.Ended)
+	l.spans = c.Lineage
 	for _, e := range c.Entries {
 		if e.Seq == l.head()+1 {
 			l.append(&e)
 		}
 	}
-	l.spans = slices.Clone(c.Lineage.upTo(l.head()))
+	l.spans = c.Lineage.upTo(l.head()).trimmed(l.base)
 	r.apply(t, c.Notes)
 	t.mark(r)
 }
@@ -363,6 +370,9 @@ func (r *Relay) reveal(t *topic, upTo uint64) {
 		r.shown = entries
 	}
 	t.quiet = r.now
+	if t.own != nil {
+		r.noteUse(t, 0)
+	}
 	l.forget(r.clock, r.cfg.KeyAge)
 	if l == t.log {
 		moved := l.rare.aliases(begun, upTo)
@@ -503,7 +513,7 @@ func (r *Relay) resetPeer(t *topic, name string) {
 
 // learnOwner notes who owns the topic, unless a reachable owner with a later epoch is known.
 func (t *topic) learnOwner(r *Relay, newOwner string, epoch uint64) {
-	r.sawEpoch(epoch)
+	r.sawEpoch(t, epoch)
 	if newOwner == "" || newOwner == r.cfg.Name || epoch == 0 || epoch < t.knownEpoch && r.reachable(t.knownOwner) {
 		return
 	}
