@@ -19,8 +19,8 @@
 //
 // A relay alone is a cluster of one. It opens no port, and has no gossip and no links.
 //
-// Members uses memberlist to know which relays are in view, and for nothing else. It tries all addresses of Join, and all where a relay
-// was seen within a day, until a relay is there. So a partition of any length heals. A cluster with a key needs no certificates: both
+// Members uses memberlist to know which relays are in view, and for nothing else. It tries all addresses of Join, and those where a relay
+// was seen within a day, lost hubs first, until a relay is there. So a partition of any length heals. A cluster with a key needs no certificates: both
 // sides of a link derive the same authority from the key. A cluster with neither key nor certificates works on loopback addresses only.
 //
 // Links keeps one connection between each two relays, with one stream of frames for everything. A stream of Server-Sent Events for

@@ -279,7 +279,7 @@ func (m *Members) update(n *memberlist.Node) {
 	x := meta.member(n.Name, n.Addr)
 	x.Gossip = n.Address()
 	if n.Name != m.Name {
-		m.addresses.add(x.Gossip)
+		m.addresses.add(x)
 	}
 	m.mu.Lock()
 	m.alive[n.Name] = x

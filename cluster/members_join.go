@@ -7,59 +7,14 @@ import (
 	"time"
 )
 
-// addressBook remembers where relays were seen. memberlist forgets dead ones after half a minute, but a partition may last longer.
-type addressBook struct {
-	mu       sync.Mutex // guards lastSeen
-	lastSeen map[string]time.Time
-	now      func() time.Time
-}
-
-const (
-	rememberAddress = 24 * time.Hour
-	maxAddresses    = 4096
-)
-
-func newAddressBook() *addressBook {
-	return &addressBook{lastSeen: map[string]time.Time{}, now: time.Now}
-}
-
-func (b *addressBook) add(address string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if _, known := b.lastSeen[address]; !known && len(b.lastSeen) >= maxAddresses {
-		oldest := ""
-		for a, t := range b.lastSeen {
-			if oldest == "" || t.Before(b.lastSeen[oldest]) {
-				oldest = a
-			}
-		}
-		delete(b.lastSeen, oldest)
-	}
-	b.lastSeen[address] = b.now()
-}
-
-// recent lists the addresses that were seen within a day.
-func (b *addressBook) recent() []string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	list := make([]string, 0, len(b.lastSeen))
-	for a, t := range b.lastSeen {
-		if b.now().Sub(t) > rememberAddress {
-			delete(b.lastSeen, a)
-			continue
-		}
-		list = append(list, a)
-	}
-	return list
-}
-
 const (
 	joinRetry          = time.Second      // between attempts while a relay is missing
 	joinRecheck        = 10 * time.Second // and while none is: a name may have new addresses
 	maxConcurrentJoins = 16               // each dead address takes seconds, and there may be hundreds
+	minRememberedJoins = 4                // in each attempt, however many addresses Join has
 )
 
-// join tries every address that no relay in view has, until ctx ends. Names are resolved again each time.
+// join tries the addresses that no relay in view has, until ctx ends. Names are resolved again each time.
 func (m *Members) join(ctx context.Context) {
 	failures := joinFailures{aloneSince: time.Now()}
 	for {
@@ -133,13 +88,14 @@ func (m *Members) tryJoin(ctx context.Context, addresses []string) map[string]er
 	return failed
 }
 
-// missingAddresses returns the addresses of Join, and those of the last day, at which no relay is in view.
+// missingAddresses returns the addresses of Join, and those of the last day, at which no relay is in view. If
+// the latter are too many to try at once, it returns the most promising ones and a random sample of the rest.
 func (m *Members) missingAddresses(ctx context.Context) (configured, met []string) {
 	here := map[string]bool{}
 	for _, x := range m.Alive() {
 		here[x.Gossip] = true
 		if x.Name != m.Name { // it is still there
-			m.addresses.add(x.Gossip)
+			m.addresses.add(x)
 		}
 	}
 	add := func(list *[]string, address string) {
@@ -156,10 +112,16 @@ func (m *Members) missingAddresses(ctx context.Context) (configured, met []strin
 	for _, address := range m.addresses.recent() {
 		add(&met, address)
 	}
-	for _, list := range [...][]string{configured, met} {
-		rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+	shuffle(configured)
+	if room := max(maxConcurrentJoins-len(configured), minRememberedJoins); len(met) > room {
+		shuffle(met[room/2:])
+		met = met[:room]
 	}
 	return configured, met
+}
+
+func shuffle(list []string) {
+	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 }
 
 // resolve returns the addresses, with ports, of an entry of Join.

@@ -2,25 +2,57 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"time"
+
+	"freshet/cluster/agree"
 )
 
 func TestAddressBook(t *testing.T) {
 	b := newAddressBook()
 	now := time.Now()
 	b.now = func() time.Time { return now }
-	b.add("old:1")
+	b.add(Member{Gossip: "old:1"})
 	now = now.Add(23 * time.Hour)
-	b.add("new:1")
+	b.add(Member{Gossip: "new:1"})
 	if n := len(b.recent()); n != 2 {
 		t.Errorf("%d addresses after 23 h", n)
 	}
 	now = now.Add(2 * time.Hour)
 	if list := b.recent(); len(list) != 1 || list[0] != "new:1" {
 		t.Errorf("after 25 h: %v", list)
+	}
+}
+
+// However many relays have left since, each attempt tries a lost hub, and takes one round of connections.
+// The others are still tried in time.
+func TestLostHubIsTriedInEachAttempt(t *testing.T) {
+	for _, gone := range []int{160, maxAddresses + 10} {
+		m := &Members{addresses: newAddressBook()}
+		m.addresses.add(Member{Gossip: "hub:1"})
+		for i := range gone {
+			x := Member{Gossip: fmt.Sprint("gone:", i)}
+			if i%2 == 0 {
+				x.Role = agree.Edge
+			} else {
+				x.State = agree.Draining
+			}
+			m.addresses.add(x)
+		}
+		tried := map[string]bool{}
+		for attempt := 0; len(tried) <= 160; attempt++ {
+			_, met := m.missingAddresses(t.Context())
+			if !slices.Contains(met, "hub:1") || len(met) > maxConcurrentJoins || attempt > 10_000 {
+				t.Fatalf("after %d relays have gone, attempt %d tries %v", gone, attempt, met)
+			}
+			for _, address := range met {
+				tried[address] = true
+			}
+		}
 	}
 }
 
