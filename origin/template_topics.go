@@ -22,7 +22,7 @@ type templateTopics struct {
 
 	// mu guards all below.
 	mu     sync.Mutex
-	pulled map[string]struct{}
+	pulled map[string]bool // true while the pull holds a token
 	misses recent[miss]
 	had    recent[place]
 	pauses recent[pause]
@@ -61,7 +61,7 @@ func newTemplateTopics(most, rate int, missFor time.Duration) *templateTopics {
 	n := most * rememberPerPull
 	return &templateTopics{
 		most: most, rate: float64(rate), missFor: missFor,
-		pulled: make(map[string]struct{}), misses: newRecent[miss](n), had: newRecent[place](n), pauses: newRecent[pause](n),
+		pulled: make(map[string]bool), misses: newRecent[miss](n), had: newRecent[place](n), pauses: newRecent[pause](n),
 		tokens: float64(rate) * missBurst,
 	}
 }
@@ -77,7 +77,9 @@ func (t *templateTopics) admit(topic string, now time.Time) (status int, refused
 	if _, twice := t.pulled[topic]; twice || len(t.pulled) >= t.most {
 		return 0, unaskedBusy
 	}
-	if p, ok := t.had.get(topic); !ok || now.Sub(p.seen) > rememberHad {
+	p, ok := t.had.get(topic)
+	needsToken := !ok || now.Sub(p.seen) > rememberHad
+	if needsToken {
 		if !t.filled.IsZero() {
 			t.tokens = math.Min(t.rate*missBurst, t.tokens+t.rate*now.Sub(t.filled).Seconds())
 		}
@@ -88,7 +90,7 @@ func (t *templateTopics) admit(topic string, now time.Time) (status int, refused
 		}
 		t.tokens--
 	}
-	t.pulled[topic] = struct{}{}
+	t.pulled[topic] = needsToken
 	return 0, ""
 }
 
@@ -96,10 +98,11 @@ func (t *templateTopics) admit(topic string, now time.Time) (status int, refused
 func (t *templateTopics) hit(topic string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p, ok := t.had.get(topic)
-	if !ok {
+	if t.pulled[topic] {
+		t.pulled[topic] = false
 		t.tokens = math.Min(t.rate*missBurst, t.tokens+1)
 	}
+	p, _ := t.had.get(topic)
 	p.seen = now
 	t.had.put(topic, p)
 }
