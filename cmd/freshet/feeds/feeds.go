@@ -142,10 +142,8 @@ type virtualHost interface {
 func (f *Feeds) Run(ctx context.Context) {
 	f.mu.Lock()
 	f.ctx = ctx
-	for _, feed := range f.steady {
-		f.pulls.Go(func() { feed.run(ctx) })
-	}
 	f.mu.Unlock()
+	f.runConfigured()
 	node, topics := f.states.node, f.relay.Topics()
 	f.pulls.Go(func() { f.watchOutages(ctx, node) })
 	if !node.Alone {
@@ -212,7 +210,29 @@ func (f *Feeds) use(feeds *configured) {
 	for name, feed := range all {
 		feed.use(feeds.steady[name])
 	}
+	f.runConfigured()
 	f.templates.reconsider()
+}
+
+// runConfigured gives each steady feed of the configuration a goroutine, and ends those of the others.
+func (f *Feeds) runConfigured() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.ctx == nil {
+		return
+	}
+	sources := f.configured.Load().steady
+	for log, feed := range f.steady {
+		switch isConfigured := sources[log] != nil; {
+		case isConfigured && feed.endRun == nil:
+			var ctx context.Context
+			ctx, feed.endRun = context.WithCancel(f.ctx)
+			f.pulls.Go(func() { feed.run(ctx) })
+		case !isConfigured && feed.endRun != nil:
+			feed.endRun()
+			feed.endRun = nil
+		}
+	}
 }
 
 // steadyFeed finds or creates the feed with this log. Other relays can have a feed that is not in this relay's
@@ -224,9 +244,6 @@ func (f *Feeds) steadyFeed(log string) *steadyFeed {
 	if feed == nil {
 		feed = newSteadyFeed(f, f.node, log)
 		f.steady[log] = feed
-		if ctx := f.ctx; ctx != nil {
-			f.pulls.Go(func() { feed.run(ctx) })
-		}
 	}
 	return feed
 }

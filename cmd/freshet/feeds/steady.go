@@ -56,6 +56,9 @@ type steadyFeed struct {
 
 	hold *cluster.Hold // gives the feed's log an owner while there is a source; owned by the caller of use
 
+	endRun  context.CancelFunc // nil = run is not called; guarded by Feeds.mu
+	running chan struct{}      // has an element during run, so that a feed which is added again waits for its last pull
+
 	// Guarded by mu.
 	mu       sync.Mutex
 	changed  chan struct{}      // closed and replaced with every change
@@ -99,7 +102,7 @@ const (
 func newSteadyFeed(all *Feeds, n steadyNode, log string) *steadyFeed {
 	f := &steadyFeed{
 		topic: log, all: all, node: n, topics: all.relay.Topics(), idle: all.idle, refresh: max(all.age/3, time.Second), metrics: all.metrics,
-		log: all.log.With("feed", strings.TrimPrefix(log, feedLog)), changed: make(chan struct{}),
+		log: all.log.With("feed", strings.TrimPrefix(log, feedLog)), changed: make(chan struct{}), running: make(chan struct{}, 1),
 	}
 	f.index = index{all, log}
 	f.throttle = all.throttles.of(strings.TrimPrefix(log, feedLog))
@@ -149,10 +152,12 @@ func (f *steadyFeed) use(source *origin.Source) {
 
 // run pulls the feed whenever this relay must pull it and has a source for it, until ctx ends.
 func (f *steadyFeed) run(ctx context.Context) {
+	f.running <- struct{}{}
+	defer func() { <-f.running }()
 	var epoch uint64
 	var source *origin.Source
 	due := func() bool { return f.epoch != 0 && f.source != nil && (f.epoch != epoch || f.source != source) }
-	for f.await(ctx, due) {
+	for f.await(ctx, due) && ctx.Err() == nil {
 		f.mu.Lock()
 		epoch, source = f.epoch, f.source
 		tenure := f.tenure

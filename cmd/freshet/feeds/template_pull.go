@@ -102,12 +102,12 @@ func (ts *templates) loadBookmark(p *topicPull, records *cursorLog, topic, viewe
 }
 
 // relayPosition parses an id that a relay has made. An origin's id can have the same form, as in a Redis stream,
-// but then its epoch is far from the present.
+// but then its epoch is before the first release, or after this century. A relay's can be years ahead of the clock.
 func relayPosition(id string) (at ringbuf.Position, ok bool) {
-	const year = 365 * 24 * time.Hour
 	at, err := ringbuf.ParsePosition(id)
-	began := time.Unix(int64(at.Epoch>>ringbuf.RandomBits), 0)
-	return at, err == nil && time.Since(began).Abs() < year
+	year := time.Unix(int64(at.Epoch>>ringbuf.RandomBits), 0).Year()
+	earliest := min(2026, time.Now().Year()-1) // the clock may be wrong
+	return at, err == nil && earliest <= year && year < 2100
 }
 
 // followOrigin runs the pull's source. Once the topic is open and shows its mark, if it has one, it answers the

@@ -1,6 +1,9 @@
 package views
 
 import (
+	"slices"
+	"time"
+
 	"freshet/origin"
 	"freshet/ringbuf"
 )
@@ -33,8 +36,7 @@ type trial struct {
 func (r *reader) start(all layout) {
 	ring, programs := r.log.Ring, all.programsOf(r.rules, r.topic)
 	at := ring.Since(r.began.Add(-r.Delay))
-	created := int64(ring.Before(ringbuf.CursorAfter(1)).Epoch >> ringbuf.RandomBits)
-	if at.Seq() == 0 || at == ring.Oldest() && created >= r.began.Unix() {
+	if at.Seq() == 0 || at == ring.Oldest() && !existedBefore(ring, r.began) {
 		// The view is owed all events. But a copy that is older than the view may have skipped some.
 		first, _, _ := ring.Step(new(ring.Oldest()))
 		if first.Commit.After(r.began) || len(all.copiersOf(r.topic)) == 0 {
@@ -55,6 +57,18 @@ func (r *reader) start(all layout) {
 		}
 	}
 	r.trial.events = inOrder(state, retained(ring, ringbuf.CursorAfter(r.log.Head)))
+}
+
+// existedBefore reports whether a log is known to be older than the second of a time. Its oldest epoch may not
+// show that: it can be ahead of the clock, or not be the first.
+func existedBefore(ring *ringbuf.Ring, t time.Time) bool {
+	isEarlier := func(known time.Time) bool { return !known.IsZero() && known.Unix() < t.Unix() }
+	drawn := time.Unix(int64(ring.Before(ringbuf.CursorAfter(1)).Epoch>>ringbuf.RandomBits), 0)
+	oldest, _, _ := ring.Step(new(ring.Oldest()))
+	if isEarlier(drawn) || isEarlier(ring.LastEvent()) || isEarlier(oldest.Commit) {
+		return true
+	}
+	return slices.ContainsFunc(ring.Checkpoint(ring.Oldest()).Events, func(e ringbuf.Event) bool { return isEarlier(e.Commit) })
 }
 
 // startAt begins with the state as of a place. lacksPatches says that a program outputs patches, and
