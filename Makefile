@@ -166,6 +166,10 @@ kickoff: build ## benchmark 100,000 viewers at seven relays through a kill, in a
 chaos: ## kill, stop and part real relays for two minutes (ARGS="-seed 7" repeats a schedule, "-chaos 10m" goes on)
 	go test -run '^TestChaos' -v -timeout $(TIMEOUT) ./cmd/freshet/story -chaos 2m -soon 2s $(ARGS)
 
+.PHONY: season
+season: ## take a cluster with a feed, an edge and a mirror through 300 failovers, in about half an hour
+	go test -count 1 -run '^TestSeason$$' -v -timeout 2h ./cmd/freshet/story -season.failovers 300 $(ARGS)
+
 KUBECTL ?= kubectl
 HELM    ?= helm
 
@@ -181,7 +185,7 @@ kubernetes: ## operate the Helm chart under checked traffic, on the cluster that
 
 .PHONY: hunt
 hunt: ## play 100,000 schedules of faults with the cluster's protocol, in an hour or more (ARGS="-sim.from 200001" plays others)
-	GOGC=800 go test -run '^TestSchedules$$' -v -timeout 24h ./cluster/agree -sim.seeds 100000 $(ARGS)
+	GOGC=800 go test -run '^TestSchedules(WithSmallBounds)?$$' -v -timeout 24h ./cluster/agree -sim.seeds 100000 $(ARGS)
 
 .PHONY: attack
 attack: ## attack relays beside honest clients, ATTACK (30s) an attack (ARGS="-run TestAttackSilent" chooses)
@@ -262,8 +266,8 @@ $(BIN)/apidiff:
 $(BIN)/bun: | packages
 	@npm install --prefix $@.npm --no-save --silent --no-audit --no-fund $(BUN) && ln -sf bun.npm/node_modules/.bin/bun $@
 
-# The last release, 0.7.0. A source archive lacks its commit, and then compares without it.
-LAST_RELEASE := aae7bb8e
+# The last release, 0.8.0. A source archive lacks its commit, and then compares without it.
+LAST_RELEASE := 99d02d2e
 $(BIN)/freshet-release: Makefile
 	@if git cat-file -e '$(LAST_RELEASE)^{commit}' 2>/dev/null; then \
 		source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $(LAST_RELEASE) | tar -x -C "$$source" && \

@@ -105,6 +105,9 @@ func (n *node) decide(d Decision) {
 		}
 	case Notice:
 		n.w.check.notices[d.Name]++
+		if d.Name == "rejected" {
+			n.w.check.fail("%s rejected a copy of %s %s", n.name, d.Topic, d.Detail)
+		}
 		n.w.check.ownerChanged(n, d)
 		n.w.logf("%s %s: %s %s", n.name, d.Topic, d.Name, d.Detail)
 	}

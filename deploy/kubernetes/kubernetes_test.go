@@ -11,7 +11,7 @@ import (
 )
 
 // previousRelease is the commit of release 0.7.0.
-const previousRelease = "aae7bb8e"
+const previousRelease = "99d02d2e"
 
 func TestOperations(t *testing.T) {
 	n := newNamespace(t)

@@ -39,6 +39,7 @@ var releases = []release{
 	newRelease("0.5.0", "7bcaf6c8"),
 	newRelease("0.6.0", "874ad2ce"),
 	newRelease("0.7.0", "aae7bb8e"),
+	newRelease("0.8.0", "99d02d2e"),
 }
 
 func newRelease(number, commit string) release {
