@@ -97,7 +97,10 @@ func (l *Log) fitSharing(c *Copy, shared uint64) error {
 	}
 	for i, s := range l.spans {
 		last := min(l.spans.last(i, shared), shared)
-		if s.First <= last && (spans.at(s.First) != s.Epoch || spans.at(last) != s.Epoch) {
+		if s.First > last {
+			continue
+		}
+		if s.First < spans[0].First || spans.at(s.First) != s.Epoch || spans.at(last) != s.Epoch {
 			return fmt.Errorf("the lineage lacks event %v, which both logs should have", Position{Epoch: s.Epoch, Seq: last})
 		}
 	}
