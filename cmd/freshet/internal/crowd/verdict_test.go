@@ -56,20 +56,25 @@ func TestFailsIfPagesArePartial(t *testing.T) {
 	r.wantFailure(Unserved{Partial: 4}, "4 viewers were partial")
 	r.noteRepairs(t.Context())
 	r.wantFailure(Unserved{Partial: 4}, "4 viewers were partial")
+}
 
-	if err := relay.PublishSnapshot(rig.Item{Topic: "scores", Key: "o", Data: "repaired"}); err != nil {
-		t.Fatal(err)
-	}
-	r.awaitDeliveries(testViewers)
-	for i := range r.viewers {
-		r.viewers[i].update(func(s *status) {
-			if !s.partialSince.IsZero() {
-				s.partialSince = s.partialSince.Add(-tolerated)
-			}
-		})
-	}
-	if got := r.stop().Unserved; got != (Unserved{}) {
-		t.Errorf("after the repair: %+v", got)
+// When a feed repairs a board, only a pulse tells a stream. A pulse that still has the mark counts.
+func TestRepairedBoardPassesWithoutPulses(t *testing.T) {
+	for hasPulses, want := range map[bool]Unserved{false: {}, true: {Partial: testViewers}} {
+		relay := startRelay(t, withoutPulses)
+		r := rehearse(t, relay, "http://"+relay.Address)
+		r.await("the values", func() bool { return r.survey(time.Now().Add(tolerated)).Unserved == Unserved{} })
+		r.publish("a")
+		r.awaitDeliveries(testViewers)
+		for i := range r.viewers { // as if they had joined before the repair
+			r.viewers[i].update(func(s *status) {
+				s.setPartial(true, time.Now().Add(-tolerated))
+				s.hasPulses = hasPulses
+			})
+		}
+		if got := r.stop().Unserved; got != want {
+			t.Errorf("with pulses %v: %+v, want %+v", hasPulses, got, want)
+		}
 	}
 }
 
