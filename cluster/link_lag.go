@@ -13,7 +13,7 @@ const (
 	// slowLinkLag is the lag from which a link is watched closely.
 	slowLinkLag = time.Second
 
-	// An edge skips a topic's events if they have waited for skipAge and the skipRule agrees, or if more
+	// An edge skips a topic's events if they have waited for skipAge and maySkip agrees, or if more
 	// than skipBytes wait on its link and the topic has at least an equal share of them.
 	// skipBytes is the largest log.
 	skipAge   = 8 * time.Second
@@ -44,21 +44,33 @@ func (ls *Links) lagFrom(name string) time.Duration {
 	return 0
 }
 
-// A skipRule is agree.Relay.MaySkip. It is called without a lock.
-type skipRule func(topic string, first uint64) bool
+// queuedLogs answers for the logs whose events wait on a link, as the methods of agree.Relay with the same
+// names do. It is called without a lock.
+type queuedLogs interface {
+	maySkip(topic string, first uint64) bool
+	mayYield(topic string, first uint64) bool
+	reread(topic string, events eventRange) (agree.Entries, bool)
+}
 
-// reviewQueues makes edges skip what has waited too long. It returns the lags of the other queues, by
+// reviewQueues decides about what has waited too long. It returns the lags of the queues, by
 // relay and topic, and whether anything is late on a link, in either direction.
-func (ls *Links) reviewQueues(maySkip skipRule) (queued map[string]map[string]time.Duration, isLate bool) {
+func (ls *Links) reviewQueues(logs queuedLogs) (queued map[string]map[string]time.Duration, isLate bool) {
+	unskipped, sharing := map[*link][]string{}, 0
 	for _, l := range ls.current() {
-		lags := l.reviewQueues(maySkip)
+		lags, topics := l.reviewQueues(logs)
+		if len(topics) > 0 {
+			sharing++
+		}
 		if len(lags) > 0 {
 			if queued == nil {
 				queued = map[string]map[string]time.Duration{}
 			}
-			queued[l.peer] = lags
+			queued[l.peer], unskipped[l] = lags, topics
 		}
 		isLate = isLate || len(lags) > 0 || l.inputLag() > slowLinkLag
+	}
+	for l, topics := range unskipped {
+		l.fitToBudget(logs, topics, lateBudget/max(1, sharing))
 	}
 	return queued, isLate
 }
@@ -76,24 +88,40 @@ func (ls *Links) current() []*link {
 	return links
 }
 
-func (l *link) reviewQueues(maySkip skipRule) map[string]time.Duration {
+// reviewQueues has overdue events skipped, or yield to the live topics. It returns the queues' lags, and
+// the topics that were worth skipping, but whose events must arrive.
+func (l *link) reviewQueues(logs queuedLogs) (lags map[string]time.Duration, unskipped []string) {
 	lags, overdue := l.inspectQueues()
-	for topic, first := range overdue {
-		if maySkip(topic, first) && l.skipFrom(topic, first) {
-			l.wire.reportSkip(topic)
+	mayYield := map[string]bool{}
+	for _, q := range overdue {
+		switch {
+		case !q.isWorthSkipping:
+		case !logs.maySkip(q.topic, q.first):
+			unskipped = append(unskipped, q.topic)
+		case l.skipFrom(q.topic, q.first):
+			l.wire.reportSkip(q.topic)
 		}
+		mayYield[q.topic] = logs.mayYield(q.topic, q.first)
 	}
-	return lags
+	l.setBacklogs(mayYield)
+	return lags, unskipped
 }
 
-// inspectQueues returns, by topic, the queues' lags, and the first sequence of those that are worth skipping.
-func (l *link) inspectQueues() (lags map[string]time.Duration, overdue map[string]uint64) {
+// An overdueQueue has events of a topic that have waited for overdueAfter.
+type overdueQueue struct {
+	topic           string
+	first           uint64 // sequence of the oldest
+	isWorthSkipping bool
+}
+
+// inspectQueues returns the queues' lags by topic, and the overdue queues.
+func (l *link) inspectQueues() (lags map[string]time.Duration, overdue []overdueQueue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queues.byLane)+len(l.skipping) == 0 {
 		return nil, nil
 	}
-	lags, overdue = map[string]time.Duration{}, map[string]uint64{}
+	lags = map[string]time.Duration{}
 	now := time.Duration(l.age())
 	for _, q := range l.queues.byLane {
 		if lag := now - q.messages[0].queued; lag >= leastQueueLag && !q.isBackfill {
@@ -101,8 +129,8 @@ func (l *link) inspectQueues() (lags map[string]time.Duration, overdue map[strin
 		}
 		oldest, bytes := l.queues.droppableEvents(q)
 		isWorthSkipping := now-oldest.queued > skipAge && bytes > q.copied // else the next state would take longer than they do
-		if isWorthSkipping && l.canSkip(q.topic) {
-			overdue[q.topic] = oldest.first
+		if bytes > 0 && now-oldest.queued > overdueAfter && IsTopic(q.topic) {
+			overdue = append(overdue, overdueQueue{q.topic, oldest.first, isWorthSkipping && l.canSkip(q.topic)})
 		}
 	}
 	for topic := range l.skipping {

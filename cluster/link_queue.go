@@ -14,16 +14,17 @@ import (
 //
 // The queues share the link by self-clocked fair queuing: the next frame is the one that would be
 // complete first if all queues were served at the same rate. So a quiet topic's event is next, however
-// many topics are busy.
+// many topics are busy. Backlogs share one turn (link_backlog.go).
 //
 // The wire has one message in parts at a time. Meanwhile others go whole, if they fit into a frame.
 type topicQueues struct {
-	byLane  map[lane]*topicQueue
-	ready   byFinish
-	parted  *topicQueue   // its first message is being sent in parts; nil: none is
-	blocked []*topicQueue // their first messages need parts too
-	clock   int64         // finish of the last frame
-	bytes   int           // not sent yet
+	byLane   map[lane]*topicQueue
+	ready    byFinish
+	backlogs backlogQueues
+	parted   *topicQueue   // its first message is being sent in parts; nil: none is
+	blocked  []*topicQueue // their first messages need parts too
+	clock    int64         // finish of the last frame
+	bytes    int           // not sent yet, and not released
 }
 
 // A lane names a queue. A topic's older events have their own, which gets less of the link.
@@ -32,7 +33,18 @@ type lane struct {
 	isBackfill bool
 }
 
-const backfillWeight = 8 // a byte of older events counts as so many others
+// The shares of a link are in proportion to these weights.
+const (
+	liveWeight     = 8
+	backfillWeight = 1
+)
+
+func (l lane) weight() int {
+	if l.isBackfill {
+		return backfillWeight
+	}
+	return liveWeight
+}
 
 type topicQueue struct {
 	lane
@@ -40,28 +52,24 @@ type topicQueue struct {
 	bytes    int
 	copied   int   // bytes with PriorityCopy since the queue was last empty or skipped
 	finish   int64 // virtual time at which its next frame is complete
-	index    int   // in topicQueues.ready; -1: it is not there
+	index    int   // in its heap; -1: it is in none
+
+	yields      bool // it had only overdue events at the last review; see link.setBacklogs
+	isInBacklog bool // its heap is that of the backlogs
 }
 
 type queuedMessage struct {
 	text     []byte // not sent yet
 	priority agree.Priority
 	queued   time.Duration // the link's age
-	first    uint64        // see firstSequence
+	eventRange
+	released int // bytes of the text that was released; 0: it is there. See link_reread.go
 }
 
-// firstSequence returns the sequence of the first event in a message to a follower, or else of the next
-// one. It is 0 for a message without PriorityEvents.
-func firstSequence(m agree.Message) uint64 {
-	events, ok := m.(agree.Entries)
-	switch {
-	case !ok:
-		return 0
-	case len(events.Entries) == 0:
-		return events.Visible + 1
-	}
-	return events.Entries[0].Seq
-}
+func (m queuedMessage) size() int { return len(m.text) + m.released }
+
+// canSend reports whether a frame is ready.
+func (qs *topicQueues) canSend() bool { return len(qs.ready)+len(qs.backlogs.ready) > 0 }
 
 // has reports whether a message waits in a lane.
 func (qs *topicQueues) has(l lane) bool { return qs.byLane[l] != nil }
@@ -94,12 +102,17 @@ func (qs *topicQueues) schedule(q *topicQueue) {
 		delete(qs.byLane, q.lane)
 		return
 	}
+	if q.messages[0].released > 0 { // link.refill schedules it
+		return
+	}
 	cost := min(len(q.messages[0].text), maxFrame)
 	if q == qs.parted {
 		cost = min(cost, fairPart)
 	}
-	if q.isBackfill {
-		cost *= backfillWeight
+	cost *= liveWeight / q.weight()
+	if qs.sharesTurn(q) {
+		qs.backlogs.push(q, cost)
+		return
 	}
 	q.finish = qs.clock + int64(cost)
 	heap.Push(&qs.ready, q)
@@ -108,9 +121,8 @@ func (qs *topicQueues) schedule(q *topicQueue) {
 // appendFrames appends the next frames, until they have about part bytes. A message is cut into parts of
 // that size. inParts is the topic of such a message, if a part was appended.
 func (qs *topicQueues) appendFrames(frames []byte, part int) (_ []byte, inParts string) {
-	for end := len(frames) + part; len(frames) < end && len(qs.ready) > 0; {
-		q := heap.Pop(&qs.ready).(*topicQueue)
-		qs.clock = q.finish
+	for end := len(frames) + part; len(frames) < end && qs.canSend(); {
+		q, sharedWeight := qs.popNext()
 		m := &q.messages[0]
 		n, marks := len(m.text), uint32(0)
 		switch {
@@ -126,6 +138,9 @@ func (qs *topicQueues) appendFrames(frames []byte, part int) (_ []byte, inParts 
 		m.text = m.text[n:]
 		q.bytes -= n
 		qs.bytes -= n
+		if sharedWeight > 0 {
+			qs.backlogs.turn = qs.clock + int64(n*liveWeight/sharedWeight)
+		}
 		if marks != 0 {
 			inParts = q.topic
 		}
@@ -172,10 +187,17 @@ func (qs *topicQueues) drop(l lane, priority agree.Priority) {
 	}
 	clear(q.messages[len(kept):])
 	q.messages = kept
-	if keepsFirst {
-		return
+	if !keepsFirst {
+		qs.reschedule(q)
 	}
-	if q.index >= 0 {
+}
+
+// reschedule is schedule for a queue that may be ready or blocked.
+func (qs *topicQueues) reschedule(q *topicQueue) {
+	switch {
+	case q.isInBacklog:
+		qs.backlogs.remove(q)
+	case q.index >= 0:
 		heap.Remove(&qs.ready, q.index)
 	}
 	qs.blocked = slices.DeleteFunc(qs.blocked, func(other *topicQueue) bool { return other == q })
@@ -187,7 +209,7 @@ func (qs *topicQueues) drop(l lane, priority agree.Priority) {
 func (qs *topicQueues) droppableEvents(q *topicQueue) (oldest queuedMessage, bytes int) {
 	for i, m := range slices.Backward(q.messages) {
 		if m.priority == agree.PriorityEvents && (i > 0 || q != qs.parted) {
-			oldest, bytes = m, bytes+len(m.text)
+			oldest, bytes = m, bytes+m.size()
 		}
 	}
 	return oldest, bytes

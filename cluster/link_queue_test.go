@@ -142,7 +142,7 @@ func TestQueuesKeepEachTopicsOrder(t *testing.T) {
 
 // An edge of an earlier release cannot skip, and keeps all its events.
 func TestOnlyEdgesThatCanSkipDo(t *testing.T) {
-	always := func(string, uint64) bool { return true }
+	always := &fakeLogs{hasKeys: true}
 	for _, x := range []struct {
 		name          string
 		isEdge, skips bool
@@ -163,7 +163,7 @@ func TestOnlyEdgesThatCanSkipDo(t *testing.T) {
 				t.Errorf("%s skips after %v", x.name, skipAge)
 			}
 			time.Sleep(pingEvery)
-			lags := l.reviewQueues(always)
+			lags, _ := l.reviewQueues(always)
 			l.queue(events)
 			if isEmpty := l.queues.bytes == 0; skipped != x.skips || isEmpty != x.skips || lags["t"] < skipAge {
 				t.Errorf("%s skips: %v, has %d bytes queued, and a lag of %v", x.name, skipped, l.queues.bytes, lags["t"])

@@ -121,7 +121,7 @@ func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 	if !isKept {
 		text = bytes.Clone(text) // the buffer may be much larger
 	}
-	q := l.queues.add(own, queuedMessage{text, priority, queued, firstSequence(m)})
+	q := l.queues.add(own, queuedMessage{text: text, priority: priority, queued: queued, eventRange: eventRangeOf(m)})
 	return isKept, priority == agree.PriorityEvents && l.exceedsBound(q) && l.skip(q)
 }
 
@@ -248,7 +248,7 @@ func (l *link) writeQueued(sending *progress) error {
 	l.out.frames, l.pending = l.pending, l.out.frames[:0]
 	l.out.frames, l.report = append(l.out.frames, l.report...), nil
 	l.out.frames, topic = l.queues.appendFrames(l.out.frames, part)
-	more := l.queues.bytes > 0
+	more := l.queues.canSend()
 	l.mu.Unlock()
 	if more {
 		l.wakeWriter()

@@ -71,7 +71,7 @@ func (n *Node) watchLag(ctx context.Context) error {
 			return nil
 		case <-timer.C:
 		}
-		queued, isLate := n.links.reviewQueues(n.maySkip)
+		queued, isLate := n.links.reviewQueues(n)
 		if n.lag.isActive.Swap(false) || isLate {
 			n.post(func() {
 				isReporting := n.relay.ReportLag(n.now, queued)
@@ -87,11 +87,26 @@ func (n *Node) watchLag(ctx context.Context) error {
 	}
 }
 
-// maySkip is the links' skipRule.
+// maySkip, mayYield and reread are the links' queuedLogs.
 func (n *Node) maySkip(topic string, first uint64) bool {
 	n.relayMu.Lock()
 	defer n.relayMu.Unlock()
 	return n.running && n.relay.MaySkip(topic, first)
+}
+
+func (n *Node) mayYield(topic string, first uint64) bool {
+	n.relayMu.Lock()
+	defer n.relayMu.Unlock()
+	return n.running && n.relay.MayYield(topic, first)
+}
+
+func (n *Node) reread(topic string, events eventRange) (agree.Entries, bool) {
+	n.relayMu.Lock()
+	defer n.relayMu.Unlock()
+	if !n.running {
+		return agree.Entries{}, false
+	}
+	return n.relay.Reread(topic, events.first, events.last)
 }
 
 // count updates the metrics and the log, and reports whether it must be called again.

@@ -166,14 +166,16 @@ func farMembers() (members []agree.Member) {
 	return members
 }
 
+// farPath names a topic's owner, and its parent among the edges.
+func farPath(topic string) string {
+	members := farMembers()
+	return agree.First(topic, members) + agree.Regional(topic, "far", members)[0].Name
+}
+
 // sibling returns a new topic with the same owner and the same parent among the edges.
 func sibling(topic string) string {
-	members := farMembers()
-	path := func(topic string) string {
-		return agree.First(topic, members) + agree.Regional(topic, "far", members)[0].Name
-	}
 	for i := 0; ; i++ {
-		if other := fmt.Sprint("quiet", i); path(other) == path(topic) {
+		if other := fmt.Sprint("quiet", i); farPath(other) == farPath(topic) {
 			return other
 		}
 	}
@@ -475,11 +477,7 @@ func TestAnEdgeSkipsEventsWithoutKeysOnlyOnceTheyAreEvicted(t *testing.T) {
 	inFarWorld(t, func(t *testing.T, w *farWorld) {
 		notify := func(events int) {
 			for range events / 100 {
-				entries := w.quotes(100, 1)
-				for i := range entries {
-					entries[i].Body = bytes.TrimPrefix(entries[i].Body, []byte("key: k0\n"))
-				}
-				w.commit(t, "t", entries)
+				w.commit(t, "t", w.notices(100))
 			}
 		}
 		notify(100)

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"freshet/ringbuf"
 )
 
 // An edge that cannot keep up skips, as a slow viewer does. Its parent's link drops the events that
@@ -66,6 +68,30 @@ func (r *Relay) MaySkip(name string, first uint64) bool {
 	l := t.target()
 	hasKeys := l.ring != nil && l.ring.HasKeys()
 	return hasKeys || first <= l.base
+}
+
+// MayYield reports whether a link may send other topics before a topic's late events from a sequence on:
+// they cannot be skipped, and are far from being evicted.
+func (r *Relay) MayYield(name string, first uint64) bool {
+	if r.MaySkip(name, first) {
+		return false
+	}
+	ring := r.topics[name].target().ring
+	return ring != nil && !ring.NearsEviction(ringbuf.CursorAfter(first-1), r.wall(r.now))
+}
+
+// Reread returns events that were sent to a follower once more, for a link that has not kept them. It fails
+// if the log has evicted one, or has left their branch.
+func (r *Relay) Reread(name string, first uint64, last Position) (Entries, bool) {
+	t := r.topics[name]
+	if t == nil {
+		return Entries{}, false
+	}
+	l := t.target()
+	if first <= l.base || !l.has(last) || l.ended.Erased() {
+		return Entries{}, false
+	}
+	return Entries{Topic: Topic(name), Entries: l.after(first-1, last.Seq), Visible: last.Seq}, true
 }
 
 // A skipMark says that a log begins after a skip. The zero value says that it does not.

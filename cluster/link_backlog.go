@@ -1,0 +1,78 @@
+package cluster
+
+import (
+	"container/heap"
+	"slices"
+	"time"
+
+	"freshet/cluster/agree"
+)
+
+// A backlog is a topic's older events, or the overdue events of a topic without keys. No state can stand
+// in for them, so they may wait for minutes. If each had a live topic's share, a hundred of them would
+// stop the live topics for that long. So all backlogs take their turns as one queue.
+
+const (
+	// overdueAfter is below the lag at which the live topics beside a backlog would be marked.
+	overdueAfter = 2 * time.Second
+	// The backlogs count as one queue for so many others, and so have a quarter of a crowded link.
+	queuesPerBacklogTurn = 3
+)
+
+// backlogQueues is a second level of fair queuing within topicQueues.
+type backlogQueues struct {
+	ready  byFinish
+	weight int   // sum of those in ready
+	clock  int64 // finish of their last frame
+	turn   int64 // on the clock of topicQueues: when they send next
+}
+
+func (b *backlogQueues) push(q *topicQueue, cost int) {
+	q.finish, q.isInBacklog = b.clock+int64(cost), true
+	b.weight += q.weight()
+	heap.Push(&b.ready, q)
+}
+
+func (b *backlogQueues) remove(q *topicQueue) {
+	q.isInBacklog = false
+	b.weight -= q.weight()
+	heap.Remove(&b.ready, q.index)
+}
+
+// sharesTurn reports whether a queue's next frame waits among the backlogs. A message that needs the
+// wire's one place for parts does not, since a state may wait for that place.
+func (qs *topicQueues) sharesTurn(q *topicQueue) bool {
+	needsParts := q == qs.parted || len(q.messages[0].text) > maxFrame
+	return (q.isBackfill || q.yields) && !needsParts
+}
+
+// popNext removes the queue that sends the next frame. There must be one. If it is a backlog, the frame
+// is to be charged to all backlogs at sharedWeight, which is never more than they would have one by one.
+func (qs *topicQueues) popNext() (q *topicQueue, sharedWeight int) {
+	b := &qs.backlogs
+	isOthersTurn := len(qs.ready) > 0 && qs.ready[0].finish < b.turn
+	if isOthersTurn || len(b.ready) == 0 {
+		q = heap.Pop(&qs.ready).(*topicQueue)
+		qs.clock = q.finish
+		return q, 0
+	}
+	q = b.ready[0]
+	sharedWeight = min(b.weight, max(liveWeight, liveWeight*len(qs.ready)/queuesPerBacklogTurn))
+	b.remove(q)
+	b.clock, qs.clock = q.finish, max(qs.clock, b.turn)
+	return q, sharedWeight
+}
+
+// setBacklogs says which topics' events may yield to the live topics. They do not while a state, a
+// standby's entries or an answer waits behind them.
+func (l *link) setBacklogs(mayYield map[string]bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isUrgent := func(m queuedMessage) bool { return m.priority != agree.PriorityEvents }
+	for _, q := range l.queues.byLane {
+		q.yields = mayYield[q.topic] && !slices.ContainsFunc(q.messages, isUrgent)
+		if q.index >= 0 && q.isInBacklog != l.queues.sharesTurn(q) {
+			l.queues.reschedule(q)
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package cluster
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"freshet/cluster/agree"
+	"freshet/ringbuf"
+)
+
+// fakeLogs retains every event.
+type fakeLogs struct {
+	hasKeys bool
+	entries map[string][]agree.Entry
+}
+
+func (f *fakeLogs) maySkip(string, uint64) bool  { return f.hasKeys }
+func (f *fakeLogs) mayYield(string, uint64) bool { return !f.hasKeys }
+
+func (f *fakeLogs) reread(topic string, events eventRange) (agree.Entries, bool) {
+	if f.entries[topic] == nil {
+		return agree.Entries{}, false
+	}
+	last := events.last.Seq
+	return agree.Entries{Topic: agree.Topic(topic), Entries: f.entries[topic][events.first-1 : last], Visible: last}, true
+}
+
+// commit returns the message for a new event.
+func (f *fakeLogs) commit(topic string, body []byte) agree.Entries {
+	at := ringbuf.Position{Epoch: 1, Seq: uint64(len(f.entries[topic]) + 1)}
+	f.entries[topic] = append(f.entries[topic], agree.Entry{Position: at, Body: body})
+	m, _ := f.reread(topic, eventRange{at.Seq, at})
+	return m
+}
+
+func newEdgeLink(peer string) *link {
+	l := newLink(peer, wire{route: new(route), features: agree.SupportedFeatures()})
+	l.wire.route.toEdge.Store(true)
+	return l
+}
+
+// Meanwhile the log of t0 is replaced. An Unfollow stands for any message that must keep its place.
+func TestLateEventsFitTheBudgetAndAllArrive(t *testing.T) {
+	for seed := range uint64(10) {
+		synctest.Test(t, func(t *testing.T) {
+			const budget = 100 << 10
+			random, body := rand.New(rand.NewPCG(seed, 0)), make([]byte, maxFrame+10)
+			l, logs := newEdgeLink("b"), &fakeLogs{entries: map[string][]agree.Entry{}}
+			want, got := map[string][]uint64{}, map[string][]uint64{}
+			for i := range 300 {
+				topic, size := fmt.Sprint("t", random.IntN(5)), []int{10, 1000, 1000, 2 * fairPart}[random.IntN(4)]
+				if i%30 == 0 {
+					size = len(body)
+				}
+				m := logs.commit(topic, body[:size])
+				l.queue(m)
+				want[topic] = append(want[topic], m.Visible)
+				if i%70 == 0 {
+					l.queue(agree.Unfollow{Topic: m.Topic})
+					want[topic] = append(want[topic], 0)
+				}
+			}
+			delete(logs.entries, "t0")
+			time.Sleep(skipAge + pingEvery)
+			frames := l.pending
+			for reviews := 0; len(l.queues.byLane) > 0; reviews++ {
+				lags, late := l.reviewQueues(logs)
+				l.fitToBudget(logs, late, budget)
+				if l.queues.bytes > 2*budget+2*len(body) || reviews > 1000 {
+					t.Fatalf("seed %d: the link holds %d bytes after %d reviews", seed, l.queues.bytes, reviews)
+				}
+				for own := range l.queues.byLane {
+					if lags[own.topic] < skipAge {
+						t.Fatalf("seed %d: the lag of %s is %v", seed, own.topic, lags[own.topic])
+					}
+				}
+				for range random.IntN(10) {
+					frames, _ = l.queues.appendFrames(frames, fairPart)
+				}
+			}
+			var resets []agree.Reset
+			_ = newLink("a", wire{Reader: bytes.NewReader(frames)}).read(each(func(m agree.Message) {
+				switch m := m.(type) {
+				case agree.Reset:
+					resets = append(resets, m)
+				case agree.Unfollow:
+					got[m.About()] = append(got[m.About()], 0)
+				case agree.Entries:
+					for _, e := range m.Entries {
+						got[m.About()] = append(got[m.About()], e.Seq)
+					}
+				}
+			}))
+			delete(got, "t0")
+			delete(want, "t0")
+			if fmt.Sprint(got) != fmt.Sprint(want) {
+				t.Errorf("seed %d: got %v, want %v", seed, got, want)
+			}
+			if len(resets) != 1 || resets[0] != (agree.Reset{Topic: "t0"}) {
+				t.Errorf("seed %d: got %+v, want one Reset of t0 without Skip", seed, resets)
+			}
+		})
+	}
+}
+
+// Two regions lack 13 MB each.
+func TestSlowLinksShareABudgetAndSkipNothing(t *testing.T) {
+	const events = 130
+	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+		w := &farWorld{testCluster: c}
+		w.hubs = []farRelay{c.addFar("h1", "near", agree.Hub), c.addFar("h2", "near", agree.Hub)}
+		w.edges = []farRelay{c.addFar("e1", "east", agree.Edge), c.addFar("e2", "west", agree.Edge)}
+		for _, r := range c.relays {
+			r.waitMembers(t, 4)
+		}
+		time.Sleep(10 * time.Second)
+		noise := make([]byte, 50_000)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+		event := []ringbuf.Entry{{Body: fmt.Appendf(nil, "data: %x\n", noise)}}
+		w.commit(t, "t", event)
+		for _, edge := range w.edges {
+			edge.await(t, "t")
+		}
+		c.net.Throttle(hubNames, edgeNames, 50_000)
+		for range events {
+			w.commit(t, "t", event)
+		}
+		time.Sleep(skipAge + time.Second)
+		held := 0
+		for _, hub := range w.hubs {
+			for _, l := range hub.links.current() {
+				held += l.lag()
+			}
+		}
+		if held < lateBudget/2 || held > lateBudget+4*fairPart || w.edges[0].Vouches("t") {
+			t.Errorf("the links hold %d bytes, want nearly %d; the edge vouches: %v", held, lateBudget, w.edges[0].Vouches("t"))
+		}
+		c.net.Throttle(hubNames, edgeNames, 0)
+		time.Sleep(3 * time.Second)
+		for _, edge := range w.edges {
+			edge.wantWithoutSkip(t, []string{"t"}, 1+events)
+		}
+	})
+}
