@@ -116,9 +116,11 @@ func (a *arrival) beginStream() *refusal {
 
 // take lets the engine send the response.
 func (a *arrival) take(body push.Body, fanouts ...push.Fanout) {
+	events, _ := body.(backlogReporter)
 	body, a.taken = recordOf(a.w).stream(body), true
 	if a.wanted.Mirror {
-		body = &mirrorBody{push.Wrapper{Body: body}, a.relay}
+		fetchesOlder := a.request.Header.Get(replication.OlderHeader) == "1"
+		body = &mirrorBody{push.Wrapper{Body: body}, a.relay, events, fetchesOlder}
 	}
 	if err := a.engine.Take(a.w, a.request, body, fanouts...); err != nil {
 		body.Close(err)

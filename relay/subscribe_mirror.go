@@ -81,10 +81,20 @@ func (a *arrival) replicate() push.Body {
 	return a.subscription.ReplicateDeflated(a.holder, a.format.backlog)
 }
 
-// A mirrorBody has the engine choose the congestion control for a path between relays.
+// A mirrorBody has the engine choose the congestion control and the order of streams for a path between relays.
 type mirrorBody struct {
 	push.Wrapper
-	relay *Relay
+	relay        *Relay
+	events       backlogReporter // nil = they never yield
+	fetchesOlder bool            // see replication.OlderHeader
+}
+
+// A backlogReporter is a stream that says whether its next bytes may yield to live topics.
+type backlogReporter interface{ IsBacklog() bool }
+
+// IsBacklog is called between calls of Next.
+func (b *mirrorBody) IsBacklog() bool {
+	return b.fetchesOlder || b.events != nil && b.events.IsBacklog()
 }
 
 // SendsToRelay is called with the algorithm that the connection has.

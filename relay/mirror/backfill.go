@@ -16,9 +16,10 @@ import (
 // A replica has at most one such stream, so Config.MaxPulls bounds their number, and limits.memory what
 // they have read. A lower limit would make first viewers queue for round trips. But on a narrow path all
 // would end together, and late. So a fetch that proves slow, or runs out of memory, needs one of a few slots.
+// The upstream gives all fetches one share of the connection, so that they do not hold up live topics.
 
 const (
-	slowBackfill     = 2 * time.Second // from the response's header
+	slowBackfill     = 4 * time.Second // from the response's header; live topics may take half of that
 	maxSlowBackfills = 16
 )
 
@@ -142,7 +143,7 @@ func (r *replica) fetchOlder(ctx context.Context, b *backfill) error {
 // readSecondCopy reads a whole copy from the upstream that the replica follows.
 func (r *replica) readSecondCopy(ctx context.Context, b *backfill, c *topicCopy) (err error) {
 	p := pull{replica: r}
-	req := request{topic: r.name, token: r.mirror.tokenFor(r.name)}
+	req := request{topic: r.name, token: r.mirror.tokenFor(r.name), older: true}
 	r.update(func() { p.from, req.backlog = r.upstream, r.backlog() })
 	if p.from == nil {
 		return errUnavailable

@@ -62,6 +62,10 @@ func TestTheStateComesFirstThroughTwoTiers(t *testing.T) {
 			if strings.HasSuffix(req.URL.Path, "/t") && req.Header.Get(replication.StateFirstHeader) == "" {
 				<-release
 			}
+			isFetch := strings.HasSuffix(req.URL.Path, "/t") && req.Header.Get(replication.StateFirstHeader) == ""
+			if yields := req.Header.Get(replication.OlderHeader) == "1"; yields != isFetch {
+				t.Errorf("%s fetches older events: %v, but yields: %v", req.URL, isFetch, yields)
+			}
 		})})
 		second := newMirror(t, "", []*site{first})
 
@@ -260,4 +264,34 @@ func TestOlderEventsAreFetchedAgainIfOtherCopiesHadTheMemory(t *testing.T) {
 			t.Errorf("%d events after %d fetches, want 10 after 3: %s", n, fetches.Load(), page)
 		}
 	})
+}
+
+// The fetches outnumber the slots. Those that end while their first viewers wait are not started again.
+func TestOnlySlowFetchesOfOlderEventsTakeTurns(t *testing.T) {
+	const topics = maxSlowBackfills + 4
+	for rate, want := range map[int]int32{28_000: topics, 10_000: topics + 4} {
+		synctest.Test(t, func(t *testing.T) {
+			o := newOrigin(t, tickerLimits)
+			for i := range topics {
+				o.tick(fmt.Sprint("account", i), 900) // about 90 KB on the wire
+			}
+			time.Sleep(time.Second)
+			var fetches atomic.Int32
+			path := o.through(func(req *http.Request) {
+				if req.Header.Get(replication.OlderHeader) == "1" {
+					fetches.Add(1)
+				}
+			})
+			path.rate = rate
+			m := newMirror(t, "", []*site{path})
+			m.mirror.pulls.Resize(topics, 1)
+			for i := range topics {
+				go m.do("GET", fmt.Sprintf("account%d?from=state&format=json", i), "", "")
+			}
+			time.Sleep(25 * time.Second)
+			if got := fetches.Load(); got != want {
+				t.Errorf("at %d bytes a second there were %d fetches, want %d", rate, got, want)
+			}
+		})
+	}
 }

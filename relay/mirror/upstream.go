@@ -87,6 +87,7 @@ type request struct {
 	topic, token, lastID string
 	route, pulses        bool
 	stateFirst           bool // see replication.StateFirstHeader
+	older                bool // see replication.OlderHeader
 	backlog              int  // see replication.BacklogHeader; 0 = no limit
 }
 
@@ -169,6 +170,9 @@ func (u *upstream) open(ctx context.Context, r request) (_ *stream, err error) {
 	req.Header.Set(replication.DeflateHeader, "1")
 	if r.stateFirst {
 		req.Header.Set(replication.StateFirstHeader, "1")
+	}
+	if r.older {
+		req.Header.Set(replication.OlderHeader, "1")
 	}
 	if r.backlog > 0 {
 		req.Header.Set(replication.BacklogHeader, strconv.Itoa(r.backlog))

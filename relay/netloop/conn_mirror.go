@@ -1,6 +1,7 @@
 package netloop
 
 import (
+	"cmp"
 	"container/heap"
 
 	"freshet/relay/clients"
@@ -9,20 +10,23 @@ import (
 
 // A mirror's connection carries many topics over a path that may be too slow for them. If a busy topic is not to
 // hold up a quiet one, the stream that has sent least must go next, and little may wait in the socket behind it.
+//
+// Hundreds of backlogs, such as fetches of older events, would still leave a live topic next to nothing. So the
+// streams whose bodies say IsBacklog take their turns as one stream.
 
 const (
 	leastQuantum = 1 << 10
 	credit       = 4 << 10 // what a stream can save up, so that a quiet one goes before all that have a backlog
 	roundTurns   = 16      // in about so many turns, each busy stream sends once
+
+	// The backlogs count as one stream for so many live ones, and so have a quarter of a crowded path.
+	streamsPerBacklogTurn = 3
 )
 
-// A mirrorSender schedules the streams of a mirror's connection by start-time fair queueing (Goyal, Vin and Cheng, 1996).
-// Its clock counts the bytes that a stream with an endless backlog has sent.
+// A mirrorSender schedules the streams of a mirror's connection.
 type mirrorSender struct {
-	clock  int64
-	ready  readyStreams      // they have the flag inWaiting
-	finish map[*stream]int64 // on the clock, of a stream's last turn
-	queued uint64            // streams so far
+	live, backlogs fairQueue
+	backlogsStart  int64 // on live's clock: the backlogs' next turn
 
 	tcp    tcpSocket  // nil = the socket is none
 	turn   int        // bytes
@@ -30,16 +34,36 @@ type mirrorSender struct {
 	isFull bool       // it waits for the poller to report room
 }
 
-func (m *mirrorSender) canSend() bool { return len(m.ready) > 0 && !m.isFull }
+func (m *mirrorSender) hasReady() bool { return len(m.live.ready)+len(m.backlogs.ready) > 0 }
+func (m *mirrorSender) canSend() bool  { return m.hasReady() && !m.isFull }
 
-// busiest returns the stream that has sent most, or nil.
-func (m *mirrorSender) busiest() (busiest *stream) {
-	for s, finish := range m.finish {
-		if s.flags&subscriber != 0 && (busiest == nil || finish > m.finish[busiest]) {
-			busiest = s
-		}
+// busiest returns the stream that has sent most, or nil. While backlogs wait, it is one of them.
+func (m *mirrorSender) busiest() *stream {
+	if len(m.backlogs.ready) > 0 {
+		return cmp.Or(m.backlogs.busiest(), m.live.busiest())
 	}
-	return busiest
+	return m.live.busiest()
+}
+
+func (m *mirrorSender) forget(s *stream) {
+	delete(m.live.finish, s)
+	delete(m.backlogs.finish, s)
+}
+
+// nextQueue returns the queue whose first stream sends next.
+func (m *mirrorSender) nextQueue() *fairQueue {
+	isLiveFirst := len(m.live.ready) > 0 && m.live.ready[0].start < m.backlogsStart
+	if isLiveFirst || len(m.backlogs.ready) == 0 {
+		return &m.live
+	}
+	return &m.backlogs
+}
+
+// chargeBacklogs follows the turn of a backlog. Together they never get more than they would one by one.
+func (m *mirrorSender) chargeBacklogs(bytes int) {
+	weight := min(1+len(m.backlogs.ready), max(1, len(m.live.ready)/streamsPerBacklogTurn))
+	m.live.clock = max(m.live.clock, m.backlogsStart)
+	m.backlogsStart = m.live.clock + int64(bytes/weight)
 }
 
 // tuneForRelay prepares a connection for the stream of a mirror, and tells the body its congestion control.
@@ -58,7 +82,7 @@ func (c *conn) tuneForRelay(body push.Body) {
 	}
 	mayHaveViewers := c.engine.Proxies.Has(clients.AddrOf(c.remote))
 	if c.mirror == nil && c.http2 != nil && !mayHaveViewers {
-		c.mirror = &mirrorSender{finish: map[*stream]int64{}, tcp: tcp, turn: turnBytes}
+		c.mirror = &mirrorSender{live: newFairQueue(), backlogs: newFairQueue(), tcp: tcp, turn: turnBytes}
 	}
 }
 
@@ -71,7 +95,7 @@ func (c *conn) serveMirror(out []byte) []byte {
 		}
 	}
 	c.queueWaiting()
-	if m.isFull || len(m.ready) == 0 {
+	if !m.canSend() {
 		return out
 	}
 	c.fitToPath()
@@ -80,23 +104,32 @@ func (c *conn) serveMirror(out []byte) []byte {
 		l.wheel.SetBefore(&c.alarm, l.tick+l.stall)
 		return out
 	}
-	for len(m.ready) > 0 && m.turn-len(out) >= leastQuantum {
-		share := max(leastQuantum, roundTurns*m.turn/len(m.ready))
-		next := heap.Pop(&m.ready).(readyStream)
+	for m.hasReady() && m.turn-len(out) >= leastQuantum {
+		q := m.nextQueue()
+		share := max(leastQuantum, roundTurns*m.turn/len(q.ready))
+		next := heap.Pop(&q.ready).(readyStream)
 		s, before := next.stream, len(out)
+		if q == &m.live && s.isBacklog() { // it has become one while it waited
+			m.backlogs.push(s)
+			continue
+		}
 		s.flags &^= inWaiting
 		if s.flags&gone != 0 {
 			continue
 		}
-		m.clock = max(m.clock, next.start)
+		q.clock = max(q.clock, next.start)
 		out = c.pull(s, out, min(quantum, share, m.turn-len(out)))
 		if s.flags&gone == 0 {
-			m.finish[s] = next.start + int64(len(out)-before)
+			q.finish[s] = next.start + int64(len(out)-before)
+		}
+		if q == &m.backlogs {
+			m.chargeBacklogs(len(out) - before)
 		}
 		c.queueWaiting()
 	}
-	if len(m.ready) == 0 { // what was sent while the path had room counts against nobody
-		m.clock += credit + turnBytes
+	if !m.hasReady() { // what was sent while the path had room counts against nobody
+		m.live.clock += credit + turnBytes
+		m.backlogs.clock += credit + turnBytes
 	}
 	return out
 }
@@ -106,14 +139,47 @@ func (c *conn) queueWaiting() {
 	m := c.mirror
 	for c.waiting != nil {
 		s := c.popWaiting()
-		m.queued++
-		heap.Push(&m.ready, readyStream{s, max(m.clock-credit, m.finish[s]), m.queued})
+		if s.isBacklog() {
+			m.backlogs.push(s)
+		} else {
+			m.live.push(s)
+		}
 	}
+}
+
+func (s *stream) isBacklog() bool {
+	b, ok := s.body.(interface{ IsBacklog() bool })
+	return ok && b.IsBacklog()
+}
+
+// A fairQueue orders streams by start-time fair queueing (Goyal, Vin and Cheng, 1996).
+// Its clock counts the bytes that a stream with endless data has sent.
+type fairQueue struct {
+	clock  int64
+	ready  readyStreams      // they have the flag inWaiting
+	finish map[*stream]int64 // on the clock, of a stream's last turn
+	queued uint64            // streams so far
+}
+
+func newFairQueue() fairQueue { return fairQueue{finish: map[*stream]int64{}} }
+
+func (q *fairQueue) push(s *stream) {
+	q.queued++
+	heap.Push(&q.ready, readyStream{s, max(q.clock-credit, q.finish[s]), q.queued})
+}
+
+func (q *fairQueue) busiest() (busiest *stream) {
+	for s, finish := range q.finish {
+		if s.flags&subscriber != 0 && (busiest == nil || finish > q.finish[busiest]) {
+			busiest = s
+		}
+	}
+	return busiest
 }
 
 type readyStream struct {
 	stream *stream
-	start  int64  // on the sender's clock
+	start  int64  // on its queue's clock
 	order  uint64 // breaks ties
 }
 

@@ -38,17 +38,20 @@ func (p *slowPath) samplePath() (pathSample, bool) {
 
 type mirroredBody struct {
 	*tickerBody
-	topic string
+	topic     string
+	isBacklog bool
 }
 
-func (mirroredBody) SendsToRelay(string)                {}
-func (b mirroredBody) Describe() (client, topic string) { return "", b.topic }
+func (b *mirroredBody) IsBacklog() bool                  { return b.isBacklog }
+func (*mirroredBody) SendsToRelay(string)                {}
+func (b *mirroredBody) Describe() (client, topic string) { return "", b.topic }
 
 // A mirrorRig is a mirror's connection over 1 Mbit/s, with a stream for each topic.
 type mirrorRig struct {
 	*rigConn
 	path    *slowPath
 	topics  []*ticker
+	bodies  []*mirroredBody
 	arrived []byte
 }
 
@@ -62,8 +65,10 @@ func newMirrorRig(t *testing.T, topics int) *mirrorRig {
 	for i := range topics {
 		k := newTicker(e, 0)
 		m.topics = append(m.topics, k)
+		body := &mirroredBody{tickerBody: &tickerBody{ticker: k}, topic: fmt.Sprint(i)}
+		m.bodies = append(m.bodies, body)
 		mux.HandleFunc(fmt.Sprint("/", i), func(w http.ResponseWriter, req *http.Request) {
-			_ = e.Take(w, req, mirroredBody{&tickerBody{ticker: k}, fmt.Sprint(i)}, k.fanout)
+			_ = e.Take(w, req, body, k.fanout)
 		})
 		m.request(uint32(1+2*i), fmt.Sprint("/", i))
 	}
@@ -102,8 +107,8 @@ func TestBusyTopicsDoNotHoldUpAQuietOne(t *testing.T) {
 			}
 		}
 		fairShare := 20 * m.path.rate / busy
-		for s := range m.mirror.finish {
-			if body := s.body.(mirroredBody); body.topic != "0" && body.at < fairShare/2 {
+		for s := range m.mirror.live.finish {
+			if body := s.body.(*mirroredBody); body.topic != "0" && body.at < fairShare/2 {
 				t.Fatalf("one of %d busy topics has sent %d bytes; its share is %d", busy, body.at, fairShare)
 			}
 		}
@@ -115,12 +120,58 @@ func TestAMirrorThatTakesNothingIsNamedOnceAndClosed(t *testing.T) {
 	m.topics[3].send(strings.Repeat("x", 1<<20))
 	m.r.pass(10 * time.Second)
 	var named []string
-	m.findSlow(func(b push.Body, _ net.Addr, _ time.Duration) { named = append(named, b.(mirroredBody).topic) })
+	m.findSlow(func(b push.Body, _ net.Addr, _ time.Duration) { named = append(named, b.(*mirroredBody).topic) })
 	if !slices.Equal(named, []string{"3"}) {
 		t.Errorf("the slow topics are %q, want only 3", named)
 	}
 	m.r.pass(21 * time.Second)
 	if causes := m.topics[0].closes(); len(causes) != 1 || !errors.Is(causes[0], push.ErrStalled) {
 		t.Errorf("after 31 s, the stream has ended with %v", causes)
+	}
+}
+
+// Rates are in percent of the path.
+func TestBacklogsShareOnePartAndWhatIsIdle(t *testing.T) {
+	const seconds = 20
+	for _, x := range []struct{ live, backlogs, liveNeed, liveGet int }{
+		{1, 100, 20, 20}, {1, 100, 200, 50}, {30, 100, 200, 75}, {9, 1, 200, 90},
+	} {
+		m := newMirrorRig(t, x.live+x.backlogs)
+		percent := seconds * m.path.rate / 100
+		for _, b := range m.bodies[x.live:] {
+			b.isBacklog = true
+			b.ticker.send(strings.Repeat("x", 200*percent/x.backlogs))
+		}
+		for range 2 * seconds {
+			for _, k := range m.topics[:x.live] {
+				k.send(strings.Repeat("x", x.liveNeed*percent/(2*seconds*x.live)))
+			}
+			m.carry(time.Second / 2)
+		}
+		sent := map[bool]int{}
+		for _, b := range m.bodies {
+			sent[b.isBacklog] += b.at
+			if b.isBacklog && b.at < (100-x.liveGet)*percent/x.backlogs/2 {
+				t.Fatalf("%+v: a backlog has sent only %d bytes", x, b.at)
+			}
+		}
+		if live, backlogs := sent[false]/percent, sent[true]/percent; live < x.liveGet-4 || backlogs < 100-x.liveGet-4 {
+			t.Errorf("%+v: the live topics got %d%%, and the backlogs %d%%", x, live, backlogs)
+		}
+	}
+}
+
+func TestAStreamBecomesABacklogWhileItWaits(t *testing.T) {
+	m := newMirrorRig(t, 501)
+	for _, k := range m.topics {
+		k.send(strings.Repeat("x", 20_000))
+	}
+	m.carry(time.Second / 2)
+	for _, b := range m.bodies[1:] {
+		b.isBacklog = true
+	}
+	m.carry(time.Second)
+	if sent := m.bodies[0].at; sent < 20_000 {
+		t.Errorf("the live topic has sent %d bytes, want 20000", sent)
 	}
 }

@@ -109,7 +109,7 @@ func (c *conn) drop(s *stream, cause error) {
 	}
 	l.fanouts.Unfollow(s)
 	if c.mirror != nil {
-		delete(c.mirror.finish, s)
+		c.mirror.forget(s)
 	}
 	if c.only == s {
 		c.only = nil

@@ -72,7 +72,8 @@ func (sub *Subscription) ReplicateWithin(holder *clients.Holder, backlog int) *S
 // ReplicateDeflated is ReplicateWithin for a mirror that accepts compression.
 func (sub *Subscription) ReplicateDeflated(holder *clients.Holder, backlog int) push.Body {
 	t := sub.parts[0].Pending.topic
-	return &deflatedReplica{Wrapper: push.Wrapper{Body: sub.ReplicateWithin(holder, backlog)}, topic: t}
+	s := sub.ReplicateWithin(holder, backlog)
+	return &deflatedReplica{Wrapper: push.Wrapper{Body: s}, topic: t, reader: &s.readers[0]}
 }
 
 // RouteFrame tells a mirror where the id of a finished subscription leads.

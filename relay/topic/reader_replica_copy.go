@@ -43,6 +43,8 @@ func (r *reader) deferOlder(asked time.Time) {
 type race struct {
 	since time.Time     // zero = there is none
 	lag   time.Duration // at that time
+
+	hasOwnShare bool // it has hardly gained as a backlog, and no longer yields to live topics
 }
 
 // losesRace reports whether the mirror should skip to the state: it is far behind, it hardly gains, and
@@ -55,13 +57,18 @@ func (r *reader) losesRace() bool {
 		*last = race{}
 		return false
 	case last.since.IsZero():
-		*last = race{time.Now(), lag}
+		last.since, last.lag = time.Now(), lag
 		return false
 	case time.Since(last.since) < raceTime:
 		return false
 	}
 	gains := last.lag-lag > time.Since(last.since)/10
-	*last = race{time.Now(), lag}
+	last.since, last.lag = time.Now(), lag
+	if !gains && r.isBacklog() {
+		last.hasOwnShare = true
+		last.since = last.since.Add(skipAfter) // as much time as a topic has that never yields
+		return false
+	}
 	lacks := r.ring.LogBytes() / max(1, r.ring.Len()) * int(r.ring.Lag(r.sub.cursor))
 	return !gains && lacks > 2*r.ring.StateBytes() && r.canSkip()
 }

@@ -9,6 +9,7 @@ import (
 type deflatedReplica struct {
 	push.Wrapper
 	topic    *topic
+	reader   *reader // of the wrapped stream
 	deflater replication.Deflater
 	rest     []byte // of the last group
 	hasEnded bool   // the stream ends after rest

@@ -46,6 +46,7 @@ const (
 
 	DeflateHeader    = "Freshet-Deflate"     // "1": the mirror accepts compressed groups, or the response has them
 	StateFirstHeader = "Freshet-State-First" // of a request, "1": the first copy may leave out older events
+	OlderHeader      = "Freshet-Older"       // of a request, "1": it fetches those, and may yield to live topics
 )
 
 // MaxReport is the largest body of a mirror's POST, in bytes.
