@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,7 +50,7 @@ func sampleAges(viewers []*farViewer, period time.Duration) []ages {
 
 func oldest(samples []time.Duration) float64 { return slices.Max(append(samples, 0)).Seconds() }
 
-// BenchmarkFar measures two edges and a mirror that are 140 ms from the hubs. It takes seven minutes.
+// BenchmarkFar measures two edges and a mirror that are 140 ms from the hubs. It takes nine minutes.
 func BenchmarkFar(b *testing.B) {
 	for _, row := range []struct {
 		name string
@@ -56,6 +58,7 @@ func BenchmarkFar(b *testing.B) {
 	}{
 		{"slow-path", benchmarkSlowPath}, {"lossy-ticker", benchmarkLossyTicker}, {"first-value", benchmarkFirstValue},
 		{"lossy-links", benchmarkLossyLinks}, {"bytes", benchmarkFarBytes}, {"congested", benchmarkCongestedPath},
+		{"older-events", benchmarkOlderEvents}, {"catch-up", benchmarkCatchUp},
 	} {
 		b.Run(row.name, func(b *testing.B) {
 			row.run(b)
@@ -169,6 +172,64 @@ func benchmarkFarBytes(b *testing.B) {
 			before := s.Carried()
 			time.Sleep(period)
 			b.ReportMetric(float64(s.Carried()-before)/rate/period.Seconds(), "B/event")
+			b.ReportMetric(0, "ns/op")
+		})
+	}
+}
+
+// reportOdds samples a viewer of a live topic.
+func reportOdds(b *testing.B, odds *farViewer, period time.Duration) {
+	sample := sampleAges([]*farViewer{odds}, period)[0]
+	marked := 1 - float64(len(sample.unmarked))/float64(len(sample.all))
+	b.ReportMetric(oldest(sample.all), "s-oldest")
+	b.ReportMetric(marked*period.Seconds(), "s-marked")
+}
+
+// Within four seconds, 400 topics with 80 KB of older events get their first viewer at a mirror.
+func benchmarkOlderEvents(b *testing.B) {
+	const topics = 400
+	s := newFarStage(b, 0, "limits.address_share=1") // each new topic would wait for an edge's answer
+	for i := range topics {
+		s.notify(fmt.Sprint("match/", i), 40)
+	}
+	s.SetPath(world.Path{Delay: farDelay, Rate: 1_000_000})
+	s.tick("odds", 1000)
+	odds := s.followAt(s.mirror, "odds")
+	var viewers sync.WaitGroup
+	for i := range topics {
+		viewers.Go(func() {
+			time.Sleep(time.Duration(i) * 4 * time.Second / topics)
+			s.listen(s.mirror, fmt.Sprint("match/", i), new(atomic.Int64))
+		})
+	}
+	reportOdds(b, odds, 30*time.Second)
+	viewers.Wait()
+}
+
+// 100 topics without keys get 6 MB at once, which the path carries in about 20 s.
+func benchmarkCatchUp(b *testing.B) {
+	const topics, events = 100, 30
+	for _, name := range []string{"edge", "mirror"} {
+		b.Run(name, func(b *testing.B) {
+			s := newFarStage(b, 1, "limits.address_share=1")
+			r := map[string]farRelay{"edge": s.edges[0], "mirror": s.mirror}[name]
+			var arrived atomic.Int64
+			var viewers, burst sync.WaitGroup
+			for i := range topics {
+				viewers.Go(func() { s.listen(r, fmt.Sprint("account/", i), &arrived) })
+			}
+			viewers.Wait()
+			s.SetPath(world.Path{Delay: farDelay, Rate: 250_000})
+			s.tick("odds", 400)
+			odds := s.followAt(r, "odds")
+			burst.Go(func() {
+				for i := range topics * events / 3 {
+					s.notify(fmt.Sprint("account/", i%topics), 3)
+				}
+			})
+			reportOdds(b, odds, 35*time.Second)
+			burst.Wait()
+			b.ReportMetric(float64(topics*events-arrived.Load()), "events-missing")
 			b.ReportMetric(0, "ns/op")
 		})
 	}

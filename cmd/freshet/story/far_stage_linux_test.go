@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -59,9 +60,10 @@ func newFarStage(t testing.TB, edges int, settings ...string) *farStage {
 	for i := range edges {
 		s.edges = append(s.edges, member(s.Far, "edge", i))
 	}
-	s.mirror = s.start(s.Far, "mirror", 8900, []string{"mirror.of=" + s.hubs[0].plain})
+	s.mirror = s.start(s.Far, "mirror", 8900, []string{"mirror.of=" + s.hubs[0].plain, "limits.address_share=1"})
 	for _, r := range append(s.edges, s.hubs...) {
 		s.await(r.name+" has all links", func() bool { return r.sum("freshet_cluster_links ") == float64(edges+1) })
+		s.await(r.name+" sees all ready", func() bool { return r.sum(`freshet_cluster_members{state="ready"}`) == float64(edges+2) })
 	}
 	time.Sleep(3 * time.Second) // the hubs own their topics, and the links have measured their paths
 	return s
@@ -121,6 +123,40 @@ func (s *farStage) quote(ctx context.Context, topic string, events, keys int) {
 			`%d {"symbol":%q,"bid":%.2f,"ask":%.2f,"size":%d,"volume":%d,"venue":"frankfurt","market":"match-winner","status":"open","currency":"EUR"}`,
 			time.Now().UnixMilli(), key, price, price+0.02, 100*rand.N(50), rand.N(10_000_000))}
 	}
+	s.publish(ctx, items)
+}
+
+// notify publishes events of 2 KB without keys, which hardly compress.
+func (s *farStage) notify(topic string, events int) {
+	items, noise := make([]map[string]string, events), make([]byte, 1500)
+	for i := range items {
+		for at := range noise {
+			noise[at] = byte(rand.Uint32())
+		}
+		items[i] = map[string]string{"topic": topic, "data": "notice " + base64.StdEncoding.EncodeToString(noise)}
+	}
+	s.publish(s.t.Context(), items)
+}
+
+// listen starts a viewer that counts the new events of notify.
+func (s *farStage) listen(r farRelay, topic string, events *atomic.Int64) {
+	req, _ := http.NewRequestWithContext(s.t.Context(), http.MethodGet, r.plain+"/events/"+topic, nil)
+	res, err := r.client.Do(req)
+	if err != nil || res.StatusCode != http.StatusOK {
+		s.t.Error(r.name, res, err)
+		return
+	}
+	go func() {
+		defer res.Body.Close()
+		for lines := bufio.NewScanner(res.Body); lines.Scan(); {
+			if strings.HasPrefix(lines.Text(), "data: notice ") {
+				events.Add(1)
+			}
+		}
+	}()
+}
+
+func (s *farStage) publish(ctx context.Context, items []map[string]string) {
 	body, _ := json.Marshal(items)
 	req, _ := http.NewRequestWithContext(ctx, http.MethodPost, s.hubs[0].plain+"/events", bytes.NewReader(body))
 	req.Header.Set("Authorization", "Bearer publisher-of-this-world")
