@@ -167,7 +167,7 @@ chaos: ## kill, stop and part real relays for two minutes (ARGS="-seed 7" repeat
 	go test -run '^TestChaos' -v -timeout $(TIMEOUT) ./cmd/freshet/story -chaos 2m -soon 2s $(ARGS)
 
 .PHONY: season
-season: ## take a cluster with a feed, an edge and a mirror through 300 failovers, in about half an hour
+season: ## take a cluster with a feed, an edge and a mirror through 300 failovers, in about 15 minutes
 	go test -count 1 -run '^TestSeason$$' -v -timeout 2h ./cmd/freshet/story -season.failovers 300 $(ARGS)
 
 KUBECTL ?= kubectl

@@ -9,11 +9,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"freshet/cmd/freshet/child"
 )
 
 var seasonFailovers = flag.Int("season.failovers", 6, "how many failovers TestSeason has")
+
+const seasonForget = 30 * time.Second
 
 // A season is the main job with short retention: one feed, three hubs with a history, an edge and a mirror.
 type season struct {
@@ -35,7 +38,6 @@ func newSeason(t *testing.T) *season {
 	}
 	file := filepath.Join(t.TempDir(), "freshet.yaml")
 	settings := fmt.Appendf(nil, "feeds: [{url: %q, topic: scores}]\n", s.origin.URL)
-	settings = append(settings, "topics: {events: 1000, forget: 30s, ended: 30s, linger: 1s}\n"...)
 	if err := os.WriteFile(file, settings, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +47,7 @@ func newSeason(t *testing.T) *season {
 		r := newChaosRelay(t, name, [4]string(at), []string{addresses[2], addresses[7], addresses[12]})
 		switch name {
 		case "mirror":
-			r.args = []string{"-plain", at[0], "-admin", at[1], "-set", "topics.events=1000", "-set", "topics.linger=1s",
+			r.args = []string{"-plain", at[0], "-admin", at[1],
 				"-set", "mirror.of=" + strings.Join([]string{all[0].url, all[1].url, all[2].url}, ",")}
 			r.useRelease(filepath.Dir(program)) // as a process that is no member
 		case "edge":
@@ -54,7 +56,8 @@ func newSeason(t *testing.T) *season {
 			r.args = append(r.args, "-config", file, "-set", "cluster.role=hub", "-set", "cluster.expect=3")
 			r.keepHistory()
 		}
-		r.args = append(r.args, "-public", at[4], "-self-signed")
+		r.args = append(r.args, "-public", at[4], "-self-signed", "-set", "topics.events=1000", "-set", "topics.linger=1s",
+			"-set", fmt.Sprint("topics.forget=", seasonForget), "-set", fmt.Sprint("topics.ended=", seasonForget))
 		s.public[r] = &feedRelay{adminView: adminView{url: "https://" + at[4]}}
 		all = append(all, r)
 	}
@@ -84,6 +87,14 @@ func (s *season) play(viewers []*countingViewer) {
 	}
 }
 
+// rest lets unused topics be forgotten. Each failover starts their idle time again.
+func (s *season) rest(viewers []*countingViewer) {
+	for range 4 {
+		time.Sleep(seasonForget / 3)
+		s.play(viewers)
+	}
+}
+
 // owner waits until the scores have a standby.
 func (s *season) owner() *chaosRelay {
 	name, _ := awaitOwner(s.t, "scores", []adminView{s.hubs[0].adminView, s.hubs[1].adminView, s.hubs[2].adminView})
@@ -106,7 +117,10 @@ func TestSeason(t *testing.T) {
 	s.play(viewers)
 	gapsAtStart := gapsOf(viewers) // the feed may have moved before it had an id
 	samples := map[string][]float64{}
-	for range *seasonFailovers {
+	for i := range *seasonFailovers {
+		if i%50 == 49 {
+			s.rest(viewers)
+		}
 		owner := s.owner()
 		s.origin.newest.Add(10) // some are under way at the kill
 		if err := owner.kill(); err != nil {
