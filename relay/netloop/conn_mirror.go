@@ -27,6 +27,7 @@ const (
 type mirrorSender struct {
 	live, backlogs fairQueue
 	backlogsStart  int64 // on live's clock: the backlogs' next turn
+	fetches        fetchLine
 
 	tcp    tcpSocket  // nil = the socket is none
 	turn   int        // bytes
@@ -48,6 +49,7 @@ func (m *mirrorSender) busiest() *stream {
 func (m *mirrorSender) forget(s *stream) {
 	delete(m.live.finish, s)
 	delete(m.backlogs.finish, s)
+	m.fetches.remove(s)
 }
 
 // nextQueue returns the queue whose first stream sends next.
@@ -107,7 +109,11 @@ func (c *conn) serveMirror(out []byte) []byte {
 	for m.hasReady() && m.turn-len(out) >= leastQuantum {
 		q := m.nextQueue()
 		share := max(leastQuantum, roundTurns*m.turn/len(q.ready))
-		next := heap.Pop(&q.ready).(readyStream)
+		index, isHeadStart := 0, false
+		if q == &m.backlogs {
+			index, isHeadStart = m.fetches.takeTurn(q.ready)
+		}
+		next := heap.Remove(&q.ready, index).(readyStream)
 		s, before := next.stream, len(out)
 		if q == &m.live && s.isBacklog() { // it has become one while it waited
 			m.backlogs.push(s)
@@ -117,9 +123,13 @@ func (c *conn) serveMirror(out []byte) []byte {
 		if s.flags&gone != 0 {
 			continue
 		}
-		q.clock = max(q.clock, next.start)
 		out = c.pull(s, out, min(quantum, share, m.turn-len(out)))
-		if s.flags&gone == 0 {
+		switch {
+		case s.flags&gone != 0:
+		case isHeadStart:
+			m.fetches.sent += len(out) - before
+		default:
+			q.clock = max(q.clock, next.start)
 			q.finish[s] = next.start + int64(len(out)-before)
 		}
 		if q == &m.backlogs {
@@ -139,10 +149,13 @@ func (c *conn) queueWaiting() {
 	m := c.mirror
 	for c.waiting != nil {
 		s := c.popWaiting()
-		if s.isBacklog() {
-			m.backlogs.push(s)
-		} else {
+		if !s.isBacklog() {
 			m.live.push(s)
+			continue
+		}
+		m.backlogs.push(s)
+		if s.head != nil { // only a fetch is a backlog from its beginning
+			m.fetches.streams = append(m.fetches.streams, s)
 		}
 	}
 }

@@ -49,6 +49,7 @@ func (b *mirroredBody) Describe() (client, topic string) { return "", b.topic }
 // A mirrorRig is a mirror's connection over 1 Mbit/s, with a stream for each topic.
 type mirrorRig struct {
 	*rigConn
+	mux     *http.ServeMux
 	path    *slowPath
 	topics  []*ticker
 	bodies  []*mirroredBody
@@ -62,18 +63,29 @@ func newMirrorRig(t *testing.T, topics int) *mirrorRig {
 	_ = m.WriteWindowUpdate(0, 1<<30)
 	m.path = &slowPath{fakeSocket: m.socket, rate: 125_000}
 	m.conn.socket = m.path
-	for i := range topics {
-		k := newTicker(e, 0)
-		m.topics = append(m.topics, k)
-		body := &mirroredBody{tickerBody: &tickerBody{ticker: k}, topic: fmt.Sprint(i)}
-		m.bodies = append(m.bodies, body)
-		mux.HandleFunc(fmt.Sprint("/", i), func(w http.ResponseWriter, req *http.Request) {
-			_ = e.Take(w, req, body, k.fanout)
-		})
-		m.request(uint32(1+2*i), fmt.Sprint("/", i))
+	m.mux = mux
+	for range topics {
+		m.addTopic()
+		m.requestLast()
 	}
 	m.carry(time.Second)
 	return m
+}
+
+func (m *mirrorRig) addTopic() *mirroredBody {
+	e := m.conn.engine
+	k := newTicker(e, 0)
+	body := &mirroredBody{tickerBody: &tickerBody{ticker: k}, topic: fmt.Sprint(len(m.topics))}
+	m.topics, m.bodies = append(m.topics, k), append(m.bodies, body)
+	m.mux.HandleFunc("/"+body.topic, func(w http.ResponseWriter, req *http.Request) {
+		_ = e.Take(w, req, body, k.fanout)
+	})
+	return body
+}
+
+func (m *mirrorRig) requestLast() {
+	last := len(m.topics) - 1
+	m.request(uint32(1+2*last), fmt.Sprint("/", last))
 }
 
 // carry lets time pass, in which the path carries what it can.
