@@ -62,7 +62,7 @@ func (p Process) Run(ctx context.Context) error {
 		log.Info("started", "version", Version())
 	}
 	n.replace = above.replaced
-	tellStopping := sync.OnceFunc(func() { above.stopping(conf.DrainDelay + conf.Drain + stopMargin) })
+	tellStopping := sync.OnceFunc(func() { above.stopping(conf.DrainDelay + conf.Drain + stopMargin + exitFlush) })
 	defer context.AfterFunc(ctx, tellStopping)()
 	if err := n.Run(ctx); err != nil {
 		return err

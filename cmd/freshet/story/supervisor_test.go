@@ -33,5 +33,5 @@ func TestSupervisorIsTold(t *testing.T) {
 	if err := relay.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	hear("STOPPING=1\nEXTEND_TIMEOUT_USEC=125001000")
+	hear("STOPPING=1\nEXTEND_TIMEOUT_USEC=155001000")
 }
