@@ -17,6 +17,11 @@ const (
 	overdueAfter = 2 * time.Second
 	// The backlogs count as one queue for so many others, and so have a quarter of a crowded link.
 	queuesPerBacklogTurn = 3
+	// trendPeriod is the time over which a backlog's growth is judged.
+	trendPeriod = 10 * time.Second
+	// ownTurnPeriod lets it regain more than it has lost. It also bounds how long it holds up the boards
+	// after a slow path has recovered.
+	ownTurnPeriod = 3 * trendPeriod
 )
 
 // backlogQueues is a second level of fair queuing within topicQueues.
@@ -63,14 +68,37 @@ func (qs *topicQueues) popNext() (q *topicQueue, sharedWeight int) {
 	return q, sharedWeight
 }
 
+// A trend keeps a steady topic from staying late for good beside boards that need more than the whole
+// link. A backlog that has grown while a board was overdue all the same has its own turn for a period.
+type trend struct {
+	until      time.Duration // the link's age at the end of the period; 0: none has begun
+	bytes      int           // that waited at its beginning
+	hasOwnTurn bool
+}
+
+func (qs *topicQueues) reviewTrend(q *topicQueue, now time.Duration, isBoardOverdue bool) {
+	if now < q.trend.until {
+		return
+	}
+	_, bytes := qs.droppableEvents(q)
+	hasGrown := q.trend.until > 0 && bytes > q.trend.bytes
+	q.trend = trend{until: now + trendPeriod, bytes: bytes, hasOwnTurn: hasGrown && isBoardOverdue}
+	if q.trend.hasOwnTurn {
+		q.trend.until = now + ownTurnPeriod
+	}
+}
+
 // setBacklogs says which topics' events may yield to the live topics. They do not while a state, a
 // standby's entries or an answer waits behind them.
-func (l *link) setBacklogs(mayYield map[string]bool) {
+func (l *link) setBacklogs(mayYield map[string]bool, isBoardOverdue bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	isUrgent := func(m queuedMessage) bool { return m.priority != agree.PriorityEvents }
 	for _, q := range l.queues.byLane {
-		q.yields = mayYield[q.topic] && !slices.ContainsFunc(q.messages, isUrgent)
+		if mayYield[q.topic] {
+			l.queues.reviewTrend(q, time.Duration(l.age()), isBoardOverdue)
+		}
+		q.yields = mayYield[q.topic] && !q.trend.hasOwnTurn && !slices.ContainsFunc(q.messages, isUrgent)
 		if q.index >= 0 && q.isInBacklog != l.queues.sharesTurn(q) {
 			l.queues.reschedule(q)
 		}

@@ -159,3 +159,46 @@ func TestSharesOfALink(t *testing.T) {
 		})
 	}
 }
+
+// boardLogs has keys in the topics that are named so.
+type boardLogs struct{ fakeLogs }
+
+func (*boardLogs) maySkip(topic string, _ uint64) bool  { return strings.HasPrefix(topic, "board") }
+func (*boardLogs) mayYield(topic string, _ uint64) bool { return !strings.HasPrefix(topic, "board") }
+
+// The link carries 100 messages a second. A burst makes 40 accounts late, and each then gets a steady rate.
+func TestBacklogsYieldUnlessTheyGrowBesideLateBoards(t *testing.T) {
+	for _, x := range []struct {
+		name               string
+		burst, steady, hot int    // messages of each account; a second, of each account and of three boards
+		current            string // a topic that must end up so
+	}{
+		{"steady notices beside boards that never fit", 10, 1, 100, "account"},
+		{"a long burst beside boards that fit", 10, 3, 5, "board"},
+		{"a shrinking backlog beside boards that never fit", 100, 0, 100, "board-odds"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, text := newLink("b", wire{}), make([]byte, 1000)
+			add := func(prefix string, topics, each int) {
+				for i := range topics * each {
+					m := queuedMessage{text: text, priority: agree.PriorityEvents, queued: time.Duration(l.age())}
+					l.queues.add(lane{topic: fmt.Sprint(prefix, i%topics)}, m)
+				}
+			}
+			add("account", 40, x.burst)
+			for second := range 120 {
+				add("account", 40, x.steady)
+				add("board", 3, x.hot)
+				add("board-odds", 1, 10)
+				time.Sleep(time.Second)
+				l.queues.appendFrames(nil, 100*len(text))
+				lags, _ := l.reviewQueues(&boardLogs{})
+				for topic, lag := range lags {
+					if second > 80 && strings.HasPrefix(topic, x.current) && lag > overdueAfter {
+						t.Fatalf("%s: after %d s, %s is %v late", x.name, second, topic, lag)
+					}
+				}
+			}
+		})
+	}
+}

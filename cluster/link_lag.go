@@ -92,7 +92,7 @@ func (ls *Links) current() []*link {
 // the topics that were worth skipping, but whose events must arrive.
 func (l *link) reviewQueues(logs queuedLogs) (lags map[string]time.Duration, unskipped []string) {
 	lags, overdue := l.inspectQueues()
-	mayYield := map[string]bool{}
+	mayYield, isBoardOverdue := map[string]bool{}, false
 	for _, q := range overdue {
 		switch {
 		case !q.isWorthSkipping:
@@ -102,8 +102,11 @@ func (l *link) reviewQueues(logs queuedLogs) (lags map[string]time.Duration, uns
 			l.wire.reportSkip(q.topic)
 		}
 		mayYield[q.topic] = logs.mayYield(q.topic, q.first)
+		if !mayYield[q.topic] && !isBoardOverdue {
+			isBoardOverdue = logs.maySkip(q.topic, q.first)
+		}
 	}
-	l.setBacklogs(mayYield)
+	l.setBacklogs(mayYield, isBoardOverdue)
 	return lags, unskipped
 }
 

@@ -56,6 +56,7 @@ type topicQueue struct {
 
 	yields      bool // it had only overdue events at the last review; see link.setBacklogs
 	isInBacklog bool // its heap is that of the backlogs
+	trend       trend
 }
 
 type queuedMessage struct {

@@ -78,3 +78,28 @@ func TestABacklogSkipsOnlyIfItsOwnShareIsTooSmallToo(t *testing.T) {
 		})
 	}
 }
+
+func TestABacklogKeepsItsOwnShareUntilItHasCaughtUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestSet(t, Config{})
+		stream := replicate(t, s, "t")
+		publishNumbers(t, s, "t", 1, 1000)
+		for range 90 {
+			publishNumbers(t, s, "t", 1, 20)
+			time.Sleep(time.Second)
+			share := 3000
+			if stream.IsBacklog() {
+				share = 100
+			}
+			stream.Body.Next(share)
+		}
+		if lag := stream.reader.commitLag(); lag > 0 {
+			t.Errorf("the mirror is still %v behind", lag)
+		}
+		publishNumbers(t, s, "t", 1, 1000)
+		time.Sleep(3 * time.Second)
+		if !stream.IsBacklog() {
+			t.Error("the next burst does not yield")
+		}
+	})
+}

@@ -44,7 +44,7 @@ type race struct {
 	since time.Time     // zero = there is none
 	lag   time.Duration // at that time
 
-	hasOwnShare bool // it has hardly gained as a backlog, and no longer yields to live topics
+	hasOwnShare bool // it has hardly gained as a backlog, and does not yield to live topics until it has caught up
 }
 
 // losesRace reports whether the mirror should skip to the state: it is far behind, it hardly gains, and
@@ -54,7 +54,7 @@ func (r *reader) losesRace() bool {
 	lag := r.commitLag()
 	switch {
 	case lag <= skipAfter:
-		*last = race{}
+		*last = race{hasOwnShare: last.hasOwnShare && lag > 0}
 		return false
 	case last.since.IsZero():
 		last.since, last.lag = time.Now(), lag
