@@ -19,7 +19,7 @@ import (
 // The upstream gives all fetches one share of the connection, so that they do not hold up live topics.
 
 const (
-	slowBackfill     = 4 * time.Second // from the response's header; live topics may take half of that
+	slowBackfill     = 2 * time.Second // from the response's header
 	maxSlowBackfills = 16
 )
 

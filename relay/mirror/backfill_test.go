@@ -269,7 +269,7 @@ func TestOlderEventsAreFetchedAgainIfOtherCopiesHadTheMemory(t *testing.T) {
 // The fetches outnumber the slots. Those that end while their first viewers wait are not started again.
 func TestOnlySlowFetchesOfOlderEventsTakeTurns(t *testing.T) {
 	const topics = maxSlowBackfills + 4
-	for rate, want := range map[int]int32{28_000: topics, 10_000: topics + 4} {
+	for rate, want := range map[int]int32{56_000: topics, 10_000: topics + 4} {
 		synctest.Test(t, func(t *testing.T) {
 			o := newOrigin(t, tickerLimits)
 			for i := range topics {
