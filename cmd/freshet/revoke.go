@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
+	"errors"
 	"flag"
 	"fmt"
 	"math"
@@ -56,9 +58,16 @@ func (r *revokeFlags) run(ctx context.Context, t *cli.Terminal) error {
 	if (r.subject == "") == (r.token == "") {
 		return cli.Misuse("needs -subject USER, or -token TOKEN")
 	}
-	token := findToken(r.token)
+	if hasJWTHeader(r.subject) {
+		return cli.Misuse("-subject takes a user, and this looks like a JWT: pass it with -token")
+	}
+	literal := findToken(r.token)
+	token, damaged := mendJWT(literal, r.token)
 	claims, _ := access.Config{}.Inspect(token) // empty unless it is a JWT
 	query := url.Values{"token": tokenIDs(token)}
+	if token != literal {
+		query.Add("token", access.TokenID(literal)) // a publish token can contain a JWT
+	}
 	what := "the publish token or token id that was given (it is not a JWT)"
 	var left time.Duration // until the token expires
 	switch {
@@ -74,10 +83,14 @@ func (r *revokeFlags) run(ctx context.Context, t *cli.Terminal) error {
 	if err := r.admin.Post(ctx, t, "/revoke?"+query.Encode(), nil); err != nil {
 		return err
 	}
+	if damaged { // only now, since a publish token can look like this
+		return errors.New("this looks like a damaged JWT, and no JWT was revoked: pass one whole token, or use -subject " +
+			"(if it is a token of publish.tokens, it was revoked)")
+	}
 	lasts, _ := config.ParseDuration(query.Get("for")) // the relay has accepted it
-	fmt.Fprintf(t.Stdout, "revoked until %s: %s\n", time.Now().Add(lasts).UTC().Format(time.RFC3339), what)
+	fmt.Fprintf(t.Stdout, "revoked at least until %s: %s\n", time.Now().Add(lasts).UTC().Format(time.RFC3339), what)
 	if lasts < left {
-		t.Say("the token expires later, and works again until then: repeat this without -for")
+		t.Say("the token expires later, and works again after that date unless a longer revocation exists: repeat this without -for")
 	}
 	if r.isAtMirror(ctx, t) {
 		t.Say("this relay is a mirror, so this affects only that mirror: revoke at a relay of the cluster too")
@@ -97,6 +110,9 @@ var (
 	tokenInLink   = regexp.MustCompile(`(?:^|[?&;])access_token=([^&#\s"'>]+)`)
 	// A JWT in quotes or in a cookie.
 	tokenInText = regexp.MustCompile(`["'=](eyJ[\w-]+\.[\w-]+\.[\w-]+)`)
+	// A JWT, or the start of one.
+	dottedText = regexp.MustCompile(`eyJ[\w-]+(\.[\w-]+)*`)
+	jwtHeader  = regexp.MustCompile(`^\{.*"(alg|typ|kid)"`)
 )
 
 // findToken returns the token in a pasted text, which may be the token alone.
@@ -111,6 +127,37 @@ func findToken(text string) string {
 		}
 	}
 	return strings.TrimSpace(text)
+}
+
+// mendJWT returns the token that was found in a pasted text, or the text's only JWT if line breaks or
+// punctuation have spoiled that token. It reports whether the text has a JWT that it cannot mend.
+func mendJWT(found, text string) (token string, damaged bool) {
+	if isJWT(found) || !strings.Contains(found, "eyJ") {
+		return found, false
+	}
+	joined := strings.Join(strings.Fields(text), "")
+	candidates := dottedText.FindAllString(joined, -1)
+	if len(candidates) == 1 && isJWT(candidates[0]) {
+		return candidates[0], false
+	}
+	return found, hasJWTHeader(joined)
+}
+
+func isJWT(text string) bool {
+	c, err := access.Config{}.Inspect(text)
+	return (err == nil || c.ExpiresAt != nil) && !strings.ContainsAny(text, "\r\n") // base64 skips line breaks
+}
+
+// hasJWTHeader reports whether a JWT begins somewhere in text.
+func hasJWTHeader(text string) bool {
+	for _, candidate := range dottedText.FindAllString(text, -1) {
+		header, _, _ := strings.Cut(candidate, ".")
+		decoded, _ := base64.RawURLEncoding.DecodeString(header) // as far as it goes
+		if jwtHeader.Match(decoded) {
+			return true
+		}
+	}
+	return false
 }
 
 // tokenIDs returns the ids that relays may know the token by. The text may be an id itself.

@@ -3,6 +3,7 @@ package main
 import (
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"freshet/cmd/freshet/cli"
 	"freshet/cmd/freshet/config"
+	"freshet/relay/access"
 )
 
 func signedWith(t testing.TB, claims jwt.MapClaims) string {
@@ -30,7 +32,7 @@ func execute(t *testing.T, args ...string) string {
 func FuzzFindToken(f *testing.F) {
 	f.Add("ada")
 	f.Fuzz(func(t *testing.T, subject string) {
-		findToken(subject)
+		mendJWT(findToken(subject), subject)
 		token := signedWith(t, jwt.MapClaims{"sub": subject})
 		for _, form := range []string{
 			"@", " @\r\n", `"@"`, "Bearer @", "-H 'authorization: bearer @'", "Cookie: session=@; a=b",
@@ -77,5 +79,38 @@ func TestShownTokenIsText(t *testing.T) {
 	out := execute(t, "token", "-show", signedWith(t, jwt.MapClaims{"sub": "\x1b[2J\ntaken"}))
 	if !strings.Contains(out, `\u001b[2J\ntaken`) {
 		t.Errorf("want the subject escaped, got %q", out)
+	}
+}
+
+func TestRevokeMispastedJWT(t *testing.T) {
+	asked := make(chan []string, 1)
+	relay := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/revoke" {
+			asked <- r.URL.Query()["token"]
+		}
+	}))
+	defer relay.Close()
+	token := signedWith(t, jwt.MapClaims{"sub": "ada", "exp": 4e9})
+	id := access.SignedID(token)
+	for _, c := range []struct{ flag, text, id, want string }{
+		{"-token", "/events/a?access_token=" + token + ".", id, "the JWT with"},
+		{"-token", token[:50] + "\n" + token[50:], id, "the JWT with"},
+		{"-token", "Bearer " + token[:50] + "\r\n  " + token[50:], id, "the JWT with"},
+		{"-token", token[:len(token)-3], id, "the JWT with"},
+		{"-token", token[:50], access.TokenID(token[:50]), "damaged JWT"},
+		{"-token", token + "\n" + token, "", "damaged JWT"},
+		{"-token", "eyJrIjoiYSJ9.b.c", access.TokenID("eyJrIjoiYSJ9.b.c"), "not a JWT"},
+		{"-token", "key_" + token, access.TokenID("key_" + token), "revoked at least"},
+		{"-subject", token, "", "pass it with -token"},
+		{"-subject", "HarveyJones", "", "revoked at least"},
+	} {
+		out := execute(t, "revoke", "-admin", relay.URL, c.flag, c.text)
+		var ids []string
+		if len(asked) > 0 {
+			ids = <-asked
+		}
+		if c.id != "" && !slices.Contains(ids, c.id) || !strings.Contains(out, c.want) || strings.Contains(out, token[:20]) {
+			t.Errorf("%+v: revoked %q, and printed %s", c, ids, out)
+		}
 	}
 }
