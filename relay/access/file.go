@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 	"unicode/utf16"
@@ -48,6 +49,9 @@ func (f *file) read() (changed bool, err error) {
 	}
 	if err != nil && strings.Contains(f.path, "://") { // a mistyped URL
 		return false, fmt.Errorf("%s: %s: %w", f.key, serverOf(f.path), err)
+	}
+	if err != nil && info == nil && !filepath.IsAbs(f.path) && strings.ContainsAny(f.path, "@?") { // a URL without its scheme
+		return false, fmt.Errorf("%s: %w (without https://, the value is the name of a file)", f.key, err)
 	}
 	if err != nil {
 		return false, fmt.Errorf("%s: %s: %w", f.key, f.path, err)

@@ -237,6 +237,7 @@ func TestMistakes(t *testing.T) {
 	}{
 		{Config{Public: []string{"a", "b*"}}, `access.public[1]: "b*" is not a pattern`},
 		{Config{Keys: "/none"}, "access.keys: /none: no such file"},
+		{Config{Keys: "u:HIDDEN@host/jwks?k=HIDDEN"}, "access.keys: no such file or directory (without https://"},
 		{Config{Keys: path}, "access.keys: " + path + ": contains a private key"},
 		{Config{Ask: "app"}, `access.ask: "app" is not a URL`},
 		{Config{Publishers: []Publisher{{File: "/none"}}}, "publish.tokens[0].file: /none: no such file"},

@@ -67,6 +67,10 @@ func (d *document) section(path string, node *yaml.Node, v reflect.Value) {
 	}
 	d.mapping(path, node, func(name string, key, value *yaml.Node) {
 		field, ok := byName[name]
+		if !ok && isNull(value) && nearest(name, known) == "" { // it may be a secret that has lost its key
+			d.at(key, path, "a word without \": VALUE\" is an "+unknownKey(name, known))
+			return
+		}
 		if !ok {
 			d.at(key, join(path, name), unknownKey(name, known))
 			return
@@ -247,7 +251,7 @@ func kind(node *yaml.Node) string {
 	case yaml.AliasNode:
 		return "an alias (*" + node.Value + "): aliases are not read here"
 	}
-	return fmt.Sprintf("%q", withoutSecrets(node.Value))
+	return "text" // which may have a secret in it
 }
 
 func isNull(node *yaml.Node) bool {

@@ -55,7 +55,7 @@ cors:
 		{"not YAML", "a: b: c\n", []string{`freshet.yaml: not YAML: mapping values are not allowed in this context`}},
 		{"not YAML, with its line", "a: 1\n\tb: 2\n", []string{`freshet.yaml:2: not YAML: a tab is used for indentation: use spaces`}},
 		{"two documents", "retry: 1s\n---\nretry: 2s\n", []string{`freshet.yaml:2: a second document: only one is allowed`}},
-		{"not a mapping", "hello\n", []string{`freshet.yaml:1: must be a mapping, KEY: VALUE a line, not "hello"`}},
+		{"not a mapping", "hello\n", []string{`freshet.yaml:1: must be a mapping, KEY: VALUE a line, not text`}},
 		{"variables", "publish:\n  tokens: [\"${NOBODY}\", \"a$$b\", \"${\"]\n", []string{
 			`freshet.yaml:2: publish.tokens[0]: the environment variable NOBODY is not set`,
 			`freshet.yaml:2: publish.tokens[2]: "${": write ${NAME} or ${NAME:-fallback}, and $$ for a dollar sign`,

@@ -62,3 +62,18 @@ func TestNullIsNoPublishToken(t *testing.T) {
 		}
 	}
 }
+
+func TestMisplacedSecretIsNotPrinted(t *testing.T) {
+	for _, file := range []string{
+		`feeds: [{url: "http://127.0.0.1:1", topic: a, headers: "Authorization: Bearer HIDDEN"}]`,
+		"access:\n  secret:HIDDEN",
+		"access: {secret:HIDDEN}",
+		"access: HIDDEN",
+		"publish: {tokens: [{HIDDEN, topics: [a]}]}",
+	} {
+		_, err := loadFile(t, file)
+		if err == nil || strings.Contains(err.Error(), "HIDDEN") {
+			t.Errorf("%s: %v, want an error without the secret", file, err)
+		}
+	}
+}
