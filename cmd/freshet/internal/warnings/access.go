@@ -22,10 +22,14 @@ func openings(c *config.Config) []string {
 	for _, secret := range append([]string{c.Access.Secret}, c.Access.OtherSecrets...) {
 		warnings = append(warnings, guessable("access.secret", secret)...)
 	}
+	reachable := c.Listen.Public != "" && isRemote(c.Listen.Public) || c.Listen.Plain != "" && isRemote(c.Listen.Plain)
 	for i, token := range c.Publish.Tokens {
 		path := fmt.Sprintf("publish.tokens[%d]", i)
 		warnings = append(warnings, guessable(path, token.Token)...)
 		warnings = append(warnings, exceptions(path+".topics", token.Topics)...)
+		if token.Token == "change-me" && reachable {
+			warnings = append(warnings, path+` is the manual's example, and other machines can reach this relay: use what "freshet key" prints`)
+		}
 	}
 	return warnings
 }

@@ -27,6 +27,8 @@ func TestSlips(t *testing.T) {
 		{file: "publish: {tokens: [{token: HIDDEN, topics: ['*', '!a']}]}", want: "topics[1] excludes nothing"},
 		{file: "publish: {tokens: [{token: HIDDEN}]}"},
 		{file: "publish: {tokens: []}"},
+		{file: "publish: {tokens: [change-me]}"},
+		{file: "publish: {tokens: [change-me]}", variable: "FRESHET_LISTEN_PLAIN=:8080", want: "the manual's example"},
 		{file: "publish: {tokens: off}", want: "publish.tokens[0] is not a switch"},
 		{file: "publish: {tokens: [$HIDDEN]}", want: "not a variable"},
 		{variable: "FRESHET_PUBLISH_TOKENS=${HIDDEN}", want: "not a variable"},
