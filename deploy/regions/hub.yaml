@@ -12,7 +12,7 @@ cluster:
   region: frankfurt
   role: hub
   join: [hub1.example.com, hub2.example.com, hub3.example.com]
-  expect: 2                            # a majority of the hubs, however many edges there are
+  expect: 2                            # a starting hub waits for one other relay, which may be an edge
   advertise: ${PUBLIC_ADDRESS}         # must be reachable from all regions
 
 history:
