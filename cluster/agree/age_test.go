@@ -204,6 +204,42 @@ func TestLoneLogYieldsAtAnOlderRelease(t *testing.T) {
 	}
 }
 
+// Two logs meet whose holders disagree about the senior one, because one of them is of an older release.
+func TestDisputedSeniorityEnds(t *testing.T) {
+	for _, order := range []string{"abcd", "bacd", "cabd", "cbda", "dcab", "dbca"} {
+		for _, old := range strings.Split(order, "") {
+			s := newScenario(t, order, ringbuf.Rule{})
+			s.old = old
+			s.split("ab", "cd")
+			s.runAhead("a")
+			s.runAhead("b")
+			s.publish("a", "established")
+			s.pass(5 * time.Second)
+			s.publish("c", "alone")
+			s.openAt(order)
+			s.split("abcd")
+			s.notices = nil
+			s.pass(10 * time.Second)
+			if len(s.notices) > 0 || s.head("a") != s.head("c") || s.log("a").head() != 2 {
+				t.Errorf("order %s, %s is old: heads %s and %s, and still %v", order, old, s.head("a"), s.head("c"), s.notices)
+			}
+		}
+	}
+}
+
+// Release 0.8.0 replays its own events under the lineage of a copy, and crashes if that lacks their epochs.
+func TestCopyHasTheEpochsOfItsReceiver(t *testing.T) {
+	s := newScenario(t, "ab", ringbuf.Rule{Limits: Limits{Events: 20}})
+	s.publish("a", "first")
+	s.age("a", 3, "early%d")
+	returning := s.log("b").outline()
+	s.age("a", recentSpans+7, "e%d")
+	c := s.log("a").copyFor(returning.spans, returning.head+1, 0)
+	if c.Common != returning.head || !slices.Equal(c.Lineage[:len(returning.spans)], returning.spans) {
+		t.Errorf("the copy follows event %d and begins with %v, want %d and %v", c.Common, c.Lineage[:4], returning.head, returning.spans)
+	}
+}
+
 // A new relay takes over a log whose epochs are ahead, from a relay that has no promise to refuse it with.
 func TestCandidateDrawsAboveTheLogThatItTakes(t *testing.T) {
 	r, now := lone(Config{})

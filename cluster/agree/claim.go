@@ -45,11 +45,11 @@ type claim struct {
 
 // beats says which of two owners stays: the one with the senior log, if the logs have nothing in common; else the one that has a standby,
 // because an owner without one has committed less; else the one with the later epoch.
-func (c claim) beats(o claim) bool {
-	if c.isSeniorTo(o.outline) {
+func (c claim) beats(o claim, now time.Time) bool {
+	if c.isSeniorTo(o.outline, now) {
 		return true
 	}
-	if o.isSeniorTo(c.outline) {
+	if o.isSeniorTo(c.outline, now) {
 		return false
 	}
 	if c.hasStandby != o.hasStandby {

@@ -37,6 +37,8 @@ type ownerState struct {
 	pending     []pending
 	lastBatches []lastBatch // one for each relay that has published here
 
+	beaten map[uint64]bool // the newest epochs of the unrelated logs that have lost at the takeover
+
 	derived *derivations // nil: it has needed none
 
 	ending  Ending // until the standby knows it

@@ -19,7 +19,7 @@ type child struct {
 // serves says whether a relay may follow from here. Only the owner, the standby, and those that follow the owner itself serve others. So
 // there are at most three levels, and relays cannot follow one another in a ring, even if they disagree about who is here.
 func (r *Relay) serves(t *topic, f Follow) bool {
-	if t.role != owner && f.outline().isSeniorTo(t.target().outline()) {
+	if t.role != owner && f.outline().isSeniorTo(t.target().outline(), r.clock) {
 		return false // the owner must see this log
 	}
 	switch t.role {
@@ -156,6 +156,9 @@ func (l *Log) copyLogFor(spans Lineage, head, upTo uint64) (c Copy) {
 	c.Common, _ = common(l.spans, l.head(), spans, head)
 	c.Base = max(c.Common, l.base)
 	c.Lineage = l.spans.since(c.Common)
+	if c.Common > 0 && c.Lineage.isShortened() { // release 0.8.0 crashes without the epochs of its own events
+		c.Lineage = spans.recent().continuedBy(c.Lineage, c.Common)
+	}
 	if c.Common == 0 && c.Base > 0 {
 		c.born = l.born()
 	}

@@ -3,6 +3,7 @@ package agree
 import (
 	"cmp"
 	"math"
+	"time"
 )
 
 // Two logs of a topic may have no recent epoch in common, for two reasons:
@@ -12,7 +13,8 @@ import (
 //     old events would push the new ones out of the ring.
 //   - A relay returns after more than recentSpans epochs, and its log is an early stage of the others'.
 //
-// In both cases the others' log is the senior one, and stays.
+// In both cases the others' log is the senior one, and stays. The verdict can depend on who holds a log, through
+// its release or its clock. So that of a takeover is final: the owner does not yield to a log that has lost there.
 
 const (
 	tagBirth    tag = 70 // of Follow, Enlist, Enlisted and Have
@@ -76,30 +78,44 @@ func (l *Log) noteExisted(ms int64) {
 }
 
 // isSeniorTo reports whether two logs have no recent epoch in common, and a is the one that stays.
-func (a outline) isSeniorTo(b outline) bool {
+func (a outline) isSeniorTo(b outline, now time.Time) bool {
 	if len(a.spans) == 0 || len(b.spans) == 0 || a.head == 0 {
 		return false
 	}
 	if _, shared := common(a.spans, a.head, b.spans, b.head); shared {
 		return false
 	}
-	knowsBirths := a.birth.time != 0 && b.birth.time != 0
-	olderBy := b.birth.time - a.birth.time
 	switch {
 	case a.mayContinue(b):
 		return true
 	case b.mayContinue(a):
 		return false
-	case knowsBirths && max(olderBy, -olderBy) > bornSlack:
-		return olderBy > 0
+	case a.firstEpoch() < b.firstEpoch():
+		return !b.onlySeemsYounger(a, now)
 	}
-	return a.spans[0].Epoch < b.spans[0].Epoch
+	return a.onlySeemsYounger(b, now)
+}
+
+// firstEpoch returns the oldest epoch that is known of a log.
+func (a outline) firstEpoch() uint64 {
+	if a.spans.isShortened() && a.birth.epoch != 0 {
+		return a.birth.epoch
+	}
+	return a.spans[0].Epoch
+}
+
+// onlySeemsYounger reports whether a has begun before b, with an epoch that is ahead of the clock. In all other
+// cases the epochs decide, since they do not depend on any relay's clock.
+func (a outline) onlySeemsYounger(b outline, now time.Time) bool {
+	isAhead := epochTime(a.firstEpoch()) > now.Add(maxLead*time.Second).UnixMilli()
+	return isAhead && a.birth.time != 0 && a.birth.time+bornSlack < b.birth.time
 }
 
 // mayContinue reports whether a can be a later stage of a log that has none of its recent epochs.
 func (a outline) mayContinue(old outline) bool {
 	oldest := a.spans[0].Epoch
-	if !a.spans.isShortened() || oldest <= old.spans[0].Epoch {
+	isOfOlderRelease := a.birth == birth{} // it would not say if the logs were unrelated
+	if isOfOlderRelease || !a.spans.isShortened() || oldest <= old.spans[0].Epoch {
 		return false
 	}
 	oldRoot := old.birth.epoch
@@ -114,7 +130,7 @@ func (a outline) mayContinue(old outline) bool {
 // is none. That log has probably had them, but nothing proves it.
 func (r *Relay) incomparableUpTo(t *topic, senior *Copy) uint64 {
 	l := t.target()
-	if l.blank() || !senior.Lineage.isShortened() {
+	if l.blank() || senior.born == 0 || !senior.Lineage.isShortened() {
 		return 0
 	}
 	oldest := senior.Lineage[0]
@@ -122,7 +138,7 @@ func (r *Relay) incomparableUpTo(t *topic, senior *Copy) uint64 {
 
 	// If the senior's epochs are ahead of the clock, those that this relay drew alone look old too.
 	knowsItsAge := !l.spans.isShortened() && l.born() == epochTime(l.spans[0].Epoch)
-	if knowsItsAge && senior.born != 0 && l.born() > senior.born+bornSlack {
+	if knowsItsAge && l.born() > senior.born+bornSlack {
 		return 0
 	}
 	isAhead := epochTime(oldest.Epoch) > r.clock.UnixMilli()

@@ -15,7 +15,7 @@ func (r *Relay) onEnlist(t *topic, from string, m Enlist) {
 	r.sawEpoch(t, m.Epoch)
 	refuse := Refuse{Topic: Topic(t.name), Epoch: m.Epoch}
 	asks := claim{owner: from, epoch: m.Base, hasStandby: m.Backed, outline: m.outline()}
-	if other, known := r.otherOwner(t, from, m.Missed); known && !asks.beats(other) {
+	if other, known := r.otherOwner(t, from, m.Missed); known && !asks.beats(other, r.clock) {
 		refuse.Owner, refuse.OwnerEpoch = other.owner, other.epoch
 		t.promise = t.promise.waived(from, m.Epoch) // it will step down
 		r.send(from, refuse)

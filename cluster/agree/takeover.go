@@ -12,8 +12,9 @@ type candidateState struct {
 	until     instant // then it decides with the answers that it has
 	asked     map[string]bool
 	answers   map[string]Have
-	fetchFrom string // whose log is being fetched; empty: the answers are not complete yet
-	isPrefix  bool   // that log is only the beginning of the best one
+	compared  []Lineage // of all answers, also those that were set aside
+	fetchFrom string    // whose log is being fetched; empty: the answers are not complete yet
+	isPrefix  bool      // that log is only the beginning of the best one
 }
 
 // startTakeover makes this relay a candidate: it should own the topic, and knows of nobody who does.
@@ -121,6 +122,7 @@ func (r *Relay) onHave(t *topic, from string, m Have) {
 		return
 	}
 	c.answers[from] = m
+	c.compared = append(c.compared, m.Lineage)
 	r.compareRestored(t, from, m.Lineage)
 	r.decideTakeover(t)
 }
@@ -165,7 +167,7 @@ func (r *Relay) decideTakeover(t *topic) {
 	for _, name := range slices.Sorted(maps.Keys(c.answers)) {
 		a := c.answers[name]
 		other := claim{epoch: a.Lineage.newest(), outline: a.outline()}
-		if other.beats(top) || other.epoch == top.epoch && other.head > top.head {
+		if other.beats(top, r.clock) || other.epoch == top.epoch && other.head > top.head {
 			top, c.fetchFrom = other, name
 		}
 	}
@@ -234,6 +236,7 @@ func (r *Relay) becomeOwner(t *topic, epoch uint64, reason string) {
 		t.own.missed = from
 	}
 	if cand != nil {
+		t.own.beaten = cand.unrelatedTo(t.target())
 		r.countTakeover(t)
 		r.noteUse(t, 0)
 	}
@@ -248,6 +251,16 @@ func (r *Relay) becomeOwner(t *topic, epoch uint64, reason string) {
 	r.announceOwner(t, r.cfg.Name, epoch)
 	t.mark(r)
 	r.ensureStandby(t)
+}
+
+// unrelatedTo returns the newest epochs of the compared logs that share no recent one with the winner.
+func (c *candidateState) unrelatedTo(winner *Log) (epochs map[uint64]bool) {
+	for _, spans := range c.compared {
+		if _, isShared := common(spans.recent(), 0, winner.spans.recent(), 0); !isShared && len(spans) > 0 {
+			put(&epochs, spans.newest(), true)
+		}
+	}
+	return epochs
 }
 
 // stepDown gives the topic up to an owner with a better claim; if newOwner is empty, none is known yet. Events that the new owner lacks are
@@ -305,7 +318,10 @@ func (t *topic) cutUnseen(nonce uint64) []Entry {
 
 // yieldToSenior makes an owner a candidate if another relay holds a senior log. It says whether that is so.
 func (r *Relay) yieldToSenior(t *topic, other outline) bool {
-	if t.role != owner || !other.isSeniorTo(t.target().outline()) {
+	if t.role != owner || !other.isSeniorTo(t.target().outline(), r.clock) {
+		return false
+	}
+	if t.own.beaten[other.spans.newest()] {
 		return false
 	}
 	r.stepDown(t, "", 0, "met")
