@@ -58,6 +58,7 @@ func newSeason(t *testing.T) *season {
 		}
 		r.args = append(r.args, "-public", at[4], "-self-signed", "-set", "topics.events=1000", "-set", "topics.linger=1s",
 			"-set", fmt.Sprint("topics.forget=", seasonForget), "-set", fmt.Sprint("topics.ended=", seasonForget))
+		r.args = append(r.args, "-set", "compress.memory=8MiB") // the default pool of compressors fills for too long
 		s.public[r] = &feedRelay{adminView: adminView{url: "https://" + at[4]}}
 		all = append(all, r)
 	}
