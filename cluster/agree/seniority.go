@@ -14,7 +14,7 @@ import (
 //   - A relay returns after more than recentSpans epochs, and its log is an early stage of the others'.
 //
 // In both cases the others' log is the senior one, and stays. The verdict can depend on who holds a log, through
-// its release or its clock. So that of a takeover is final: the owner does not yield to a log that has lost there.
+// its release or its clock. So a takeover's verdict is final: the owner does not yield to a log that has lost there.
 
 const (
 	tagBirth    tag = 70 // of Follow, Enlist, Enlisted and Have

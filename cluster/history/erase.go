@@ -78,7 +78,8 @@ func selectFrames(b []byte, m mark, match func(r Record, at span) bool) (found [
 		if at.start-end >= minFrame {
 			found = append(found, span{end, at.start})
 		}
-		if end = at.end; match(r, at) {
+		end = at.end
+		if match(r, at) {
 			if isHinted(b, at.start) { // it has a checksum of the events
 				found = append(found, span{at.start - hintSize, at.start})
 			}

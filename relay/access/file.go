@@ -50,7 +50,8 @@ func (f *file) read() (changed bool, err error) {
 	if err != nil && strings.Contains(f.path, "://") { // a mistyped URL
 		return false, fmt.Errorf("%s: %s: %w", f.key, serverOf(f.path), err)
 	}
-	if err != nil && info == nil && !filepath.IsAbs(f.path) && strings.ContainsAny(f.path, "@?") { // a URL without its scheme
+	mayLackScheme := !filepath.IsAbs(f.path) && strings.ContainsAny(f.path, "@?")
+	if err != nil && info == nil && mayLackScheme {
 		return false, fmt.Errorf("%s: %w (without https://, the value is the name of a file)", f.key, err)
 	}
 	if err != nil {

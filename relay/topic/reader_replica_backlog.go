@@ -17,7 +17,8 @@ func (r *reader) isBacklog() bool {
 	}
 	at := r.sub.cursor
 	isOpening := r.replica.copy != nil || !r.replica.hasStatus
-	if isOpening || r.ring.HasKeys() || r.replica.race.hasOwnShare || r.ring.Lag(at) == 0 {
+	keepsShare := isOpening || r.ring.HasKeys() || r.replica.race.hasOwnShare
+	if keepsShare || r.ring.Lag(at) == 0 {
 		return false
 	}
 	next, _, ok := r.ring.Step(&at)

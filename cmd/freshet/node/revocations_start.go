@@ -82,5 +82,6 @@ func (v *revocations) isComplete(ctx context.Context) bool {
 // isShared reports whether another relay has the same log. One that this relay began alone proves nothing.
 func (v *revocations) isShared(ctx context.Context) bool {
 	s, ok, _ := v.member.Topic(ctx, revocationLog)
-	return ok && (s.Owner != v.member.Name || s.Standby != "" || len(s.Followers) > 0)
+	isCopied := s.Standby != "" || len(s.Followers) > 0
+	return ok && (s.Owner != v.member.Name || isCopied)
 }
