@@ -20,7 +20,11 @@ package config
 
 import (
 	_ "embed"
+	"reflect"
+	"sync"
 	"time"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // Reference is the file that documents every key, and has the defaults.
@@ -244,12 +248,21 @@ type Feed struct {
 // Default returns the configuration of a relay that was told nothing. The Reference has the values.
 func Default() *Config {
 	l := &loader{config: &Config{}, origin: map[string]string{}}
-	(&document{loader: l, name: "freshet.yaml"}).read([]byte(Reference))
+	(&document{loader: l, name: "freshet.yaml"}).section("", parsedReference(), reflect.ValueOf(l.config).Elem())
 	if len(l.problems) > 0 {
 		panic(l.problems)
 	}
 	return l.config
 }
+
+// parsedReference returns the root of the Reference. Its callers share it, and must not change it.
+var parsedReference = sync.OnceValue(func() *yaml.Node {
+	var root yaml.Node
+	if err := yaml.Unmarshal([]byte(Reference), &root); err != nil {
+		panic(err)
+	}
+	return root.Content[0]
+})
 
 // defaultFeed has the values of a feed that sets nothing.
 func defaultFeed() Feed {
