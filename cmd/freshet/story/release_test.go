@@ -45,8 +45,10 @@ var releases = []release{
 func newRelease(number, commit string) release {
 	return release{number, commit, sync.OnceValues(func() (dir string, err error) {
 		dir = filepath.Join(os.Getenv("XDG_CONFIG_HOME"), "release-"+number)
-		_, err = runIn(sourceRoot, "sh", "-ec", `mkdir "$1"; git archive "$2" | tar x -C "$1"; go -C "$1" build -ldflags=-w ./cmd/freshet`,
-			"sh", dir, commit)
+		if _, err := runIn(sourceRoot, "sh", "-ec", `mkdir "$1"; git archive "$2" | tar x -C "$1"`, "sh", dir, commit); err != nil {
+			return "", err
+		}
+		_, err = runIn(dir, "go", "build", "-ldflags=-w", "./cmd/freshet")
 		return dir, err
 	})}
 }
@@ -63,12 +65,16 @@ func forReleases(t *testing.T, list []release, test func(*testing.T, release)) {
 }
 
 // runIn runs a command with the settings of "make build", and so shares its build cache.
-// GOGC only makes the compiler faster.
+// GOGC only makes the compiler faster, and so does leaving out a release's debugging information.
 func runIn(dir string, command ...string) (string, error) {
+	flags := "-trimpath -buildvcs=false"
+	if dir != sourceRoot {
+		flags += " -gcflags=freshet/...=-dwarf=false"
+	}
 	var stderr strings.Builder
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Dir, cmd.Stderr = dir, &stderr
-	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath -buildvcs=false", "GOGC=400")
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0", "GOFLAGS="+flags, "GOGC=400")
 	out, err := cmd.Output()
 	if err != nil {
 		err = fmt.Errorf("%s: %w\n%s%s", command, err, out, &stderr)
