@@ -43,8 +43,10 @@ func TestChurn(t *testing.T) {
 		if now := count(); goroutines == 0 || now > goroutines+10 {
 			t.Errorf("%d goroutines after %d connections, %d after %d", now, waves*conns, goroutines, warm*conns)
 		}
-		if now, most := live(), memory+256<<10+128*uint64((waves-warm)*conns); now > most {
-			t.Errorf("%d bytes after %d connections, %d after %d", now, waves*conns, memory, warm*conns)
+		grown := int(live()) - int(memory)
+		t.Logf("the heap grew by %d bytes with the last %d connections", grown, (waves-warm)*conns)
+		if most := 256<<10 + 128*(waves-warm)*conns; grown > most {
+			t.Errorf("that is more than %d", most)
 		}
 		p.Stop()
 	})

@@ -132,8 +132,10 @@ func TestAttacks(t *testing.T) {
 				p.Close()
 				return e.Stats().Connections == 1 && e.Stats().Requests == 0
 			})
-			if grown := int(heapInUse()) - int(before); grown > 8<<20 {
-				t.Errorf("%d bytes more are held", grown)
+			grown := int(heapInUse()) - int(before)
+			t.Logf("the heap grew by %d bytes", grown)
+			if most := 8 << 20; grown > most {
+				t.Errorf("that is more than %d", most)
 			}
 		})
 	}

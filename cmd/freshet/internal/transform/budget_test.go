@@ -14,6 +14,14 @@ func liveBytes() int {
 	return int(heapBytes())
 }
 
+func wantLittleGrowth(t *testing.T, program string, grown int) {
+	t.Helper()
+	t.Logf("the heap grew by %d bytes with %s", grown, program)
+	if most := 4 << 20; grown > most {
+		t.Errorf("that is more than %d", most)
+	}
+}
+
 func runnerOf(t *testing.T, text string) *Runner {
 	t.Helper()
 	program, err := Compile(text)
@@ -38,9 +46,7 @@ func TestRunThatKeepsTooMuchFails(t *testing.T) {
 			if _, err := r.Items(nil, []byte("0"), ""); err == nil || !strings.Contains(err.Error(), "more than 16 MiB of memory") {
 				t.Errorf("%s: %v", program, err)
 			}
-			if grown := int(heapBytes()) - before; grown > 4<<20 {
-				t.Errorf("%s leaves %d bytes", program, grown)
-			}
+			wantLittleGrowth(t, program, int(heapBytes())-before)
 		}
 	}
 }
@@ -71,9 +77,7 @@ func TestPatternsFromMessagesAreNotKept(t *testing.T) {
 				t.Fatalf("%s: %s, %v", program, describe(outputs), err)
 			}
 		}
-		if grown := liveBytes() - before; grown > 4<<20 {
-			t.Errorf("%s keeps %d bytes", program, grown)
-		}
+		wantLittleGrowth(t, program, liveBytes()-before)
 		runtime.KeepAlive(r)
 	}
 }
