@@ -101,10 +101,10 @@ run: build ## run the demo: three relays, live matches and tickers, and a page (
 SHARED_BUILD := tools test alltests deploytests golint clients $(BIN)/testreport
 $(SHARED_BUILD): export CGO_ENABLED := 0
 $(SHARED_BUILD) racebuild quickrace race: export GOFLAGS := $(shell go env GOFLAGS) -trimpath
-# These libraries are large and hardly run, and compile faster without inlining.
+# The tests of deploy spend more time compiling these libraries than running them, so inlining is off.
 LARGE := k8s.io sigs.k8s.io helm.sh github.com/envoyproxy
 deploytests golint: export GOFLAGS += $(LARGE:%=-gcflags=%/...=-l)
-# The race detector's reports need no debugging information. Its builds are shared with no other step.
+# Race reports need no DWARF. chromedp is large and the quick tests start no browser, so its inlining is off.
 racebuild quickrace race: export GOFLAGS += -gcflags=all=-dwarf=false -gcflags=github.com/chromedp/...=-l
 # With their small heaps, the tests spend a quarter of their time collecting garbage. Not for "alltests": the relays
 # that it starts must run with their defaults.
