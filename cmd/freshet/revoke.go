@@ -68,6 +68,9 @@ func (r *revokeFlags) run(ctx context.Context, t *cli.Terminal) error {
 	if token != literal {
 		query.Add("token", access.TokenID(literal)) // a publish token can contain a JWT
 	}
+	if literal != r.token {
+		query.Add("token", access.TokenID(r.token)) // or look like a link or a cookie
+	}
 	what := "the publish token or token id that was given (it is not a JWT)"
 	var left time.Duration // until the token expires
 	switch {

@@ -101,6 +101,8 @@ func TestRevokeMispastedJWT(t *testing.T) {
 		{"-token", token + "\n" + token, "", "damaged JWT"},
 		{"-token", "eyJrIjoiYSJ9.b.c", access.TokenID("eyJrIjoiYSJ9.b.c"), "not a JWT"},
 		{"-token", "key_" + token, access.TokenID("key_" + token), "revoked at least"},
+		{"-token", "key=" + token, access.TokenID("key=" + token), "revoked at least"},
+		{"-token", "a;access_token=b", access.TokenID("a;access_token=b"), "revoked at least"},
 		{"-subject", token, "", "pass it with -token"},
 		{"-subject", "HarveyJones", "", "revoked at least"},
 	} {
