@@ -18,10 +18,13 @@ import (
 // Of returns the warnings for c, which was loaded from layers. Go's memory limit must be the relay's.
 //
 // A short access.secret is not among them: package access reports that, also to embedders.
-func Of(layers config.Layers, c *config.Config) (warnings []string) {
+func Of(layers config.Layers, c *config.Config) []string { return list(layers, c, ofFeeds(c)) }
+
+// list takes the warnings about feeds, which are slow to find if there are many transforms.
+func list(layers config.Layers, c *config.Config, aboutFeeds []string) (warnings []string) {
 	memory := memlimit.Warnings(int64(c.Limits.Memory), memlimit.OfProcess(layers.Environ))
 	all := slices.Concat(config.Overrides(layers), slips(layers), feedsWithoutTopics(layers), openings(c), traps(c),
-		ofFeeds(c), memory, lackOfRoom(c))
+		aboutFeeds, memory, lackOfRoom(c))
 	for _, warning := range all {
 		if !slices.Contains(warnings, warning) { // a slip can show in the file and in its value
 			warnings = append(warnings, warning)
@@ -32,7 +35,8 @@ func Of(layers config.Layers, c *config.Config) (warnings []string) {
 
 // Log logs the warnings that no other part of a relay logs, and returns all.
 func Log(log *slog.Logger, layers config.Layers, c *config.Config) []string {
-	all, logged := Of(layers, c), ofFeeds(c)
+	logged := ofFeeds(c)
+	all := list(layers, c, logged)
 	for _, warning := range all {
 		if !slices.Contains(logged, warning) {
 			log.Warn(warning)
