@@ -75,10 +75,28 @@ var namedByReleases = []string{
 	"sizing.md",
 }
 
+// upgradingAnchors are the headings that released manuals link to. One whose text has moved stays, with a
+// link to the new place.
+var upgradingAnchors = []string{
+	"upgrading-older.md#rolling-back",
+	"upgrading-older.md#unsafe-with-an-older-release",
+	"upgrading-older.md#while-releases-are-mixed",
+	"upgrading.md#a-cluster",
+	"upgrading.md#a-single-relay",
+	"upgrading.md#features-that-wait-for-the-last-relay",
+	"upgrading.md#from-040-to-050",
+	"upgrading.md#from-050-to-060",
+	"upgrading.md#from-060-to-070",
+	"upgrading.md#from-070-to-080",
+	"upgrading.md#incompatible-releases",
+	"upgrading.md#rolling-back",
+	"upgrading.md#unsafe-with-an-older-release",
+}
+
 // The pages and headings that a release or the current source names outside the manual exist.
 func TestManualKeepsNamedPages(t *testing.T) {
 	files := sourceFiles(t)
-	for _, reference := range namedByReleases {
+	for _, reference := range slices.Concat(namedByReleases, upgradingAnchors) {
 		if !resolves(t, files, reference) {
 			t.Errorf("a release names %s, and there is none", reference)
 		}
