@@ -212,8 +212,8 @@ heartbeat: 15s                # keep-alive interval of idle streams
 pulse: 3s                     # interval of pulses, which tell a viewer that it is current: 1s to 15s;
                               # 0s: off
 stall: 30s                    # disconnect a subscriber that accepts no data for this long
-drain: 30s                    # on SIGTERM, disconnect subscribers at 1,000 per second, or faster to
-                              # finish within this time
+drain: 30s                    # on SIGTERM, disconnect subscribers at 1,000 per second (500 for freshet's
+                              # own clients), or faster to finish within this time
 drain_delay: 0s               # before draining, keep serving for this long while /readyz responds 503
 rebalance: 5m                 # period over which a relay sheds surplus viewers to the others in its
                               # region; 0s: never
