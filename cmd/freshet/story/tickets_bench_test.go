@@ -14,10 +14,15 @@ import (
 )
 
 // BenchmarkTicketArrival compares a relay's CPU time for a viewer who connects over HTTP/2,
-// subscribes and leaves: with a full RSA-2048 handshake, and with another relay's session ticket.
-// The target for resumed/full is 0.4.
+// subscribes and leaves: with a full handshake, and with another relay's session ticket.
+// The target for resumed/full is 0.4 with RSA.
 func BenchmarkTicketArrival(b *testing.B) {
-	pair := testcert.WriteFile(b, testcert.New(testcert.Options{Host: "localhost", RSABits: 2048}).PEM())
+	b.Run("ECDSA", func(b *testing.B) { measureArrivals(b, testcert.Options{Host: "localhost"}) })
+	b.Run("RSA-2048", func(b *testing.B) { measureArrivals(b, testcert.Options{Host: "localhost", RSABits: 2048}) })
+}
+
+func measureArrivals(b *testing.B, certificate testcert.Options) {
+	pair := testcert.WriteFile(b, testcert.New(certificate).PEM())
 	gossip, err := child.FreeAddresses(2)
 	if err != nil {
 		b.Fatal(err)
