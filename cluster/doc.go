@@ -17,6 +17,13 @@
 // While the protocol is free, a publisher or a link's reader calls it on its own goroutine, and writes the resulting messages itself.
 // Otherwise its input waits for the loop, which handles all that waits in one step. So an idle relay has no hand-offs, and a busy one batches.
 //
+// The ring is a relay's only copy of an event: the protocol serves peers from it, and subscribers read it
+// without a lock. A gap from an origin is an entry of the log too, so it keeps its position in replays.
+// Package relay commits through relay.Logs, which this package and relay/mirror implement, and they report
+// each change of a log to topic.Set. The cluster alone decides how long a log lives: subscribers and counted
+// holds (Node.Hold) keep it, at whichever relay they are. After a partition, the losing log is replaced as a
+// whole. Each subscriber notices that on its next read, and asks where to continue and what to skip.
+//
 // A relay alone is a cluster of one. It opens no port, and has no gossip and no links.
 //
 // Members uses memberlist to know which relays are in view, and for nothing else. It tries all addresses of Join, and those where a relay
@@ -31,6 +38,11 @@
 // On a link that may be slow, topics take turns (link_queue.go), and an edge skips what has waited too long (link_lag.go). A link with an
 // edge outlasts TCP's retransmissions, and a far one asks for BBR (link_route.go), which it brakes when the path's queue
 // overflows (link_overflow.go).
+//
+// Older events, and topics without keys that are over 2 s late, take their turns together: as one topic, or
+// as a quarter of many, plus whatever is idle (link_backlog.go). A topic keeps its own turn if it lacks over
+// half of its retention, or keeps falling behind on an overloaded path. A link with an edge may be silent for
+// eight round trips more than another, which delays no failover.
 //
 // An operator gets a log line for each event, not for each topic. roster logs which relays join, drain, leave, are lost and come back.
 // changes logs how many topics changed hands, and whether topics lack a standby. joinFailures logs why a relay cannot join the others.

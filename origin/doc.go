@@ -20,6 +20,9 @@
 // reconnects (internal/health), where it resumes and whether events were lost (internal/continuity, through resume.go),
 // and what a KeyPlan subscribes to (internal/reconciler).
 //
+// Patches are applied here, so logs hold only complete values. After a loss, the state is repaired from a
+// snapshot's URL, or from the values that the origin sends again.
+//
 // A Transport declares its Capabilities, and the Source derives from them how to resume and what a
 // reconnect means. HTTPStream and HTTPPoll are here. Those with dependencies have packages of their
 // own (websocket, redis, nats), as does the Mapper (mapping), so a program that only publishes links

@@ -8,7 +8,8 @@
 //
 // The first one that applies decides. A map has known tokens and valid answers. A request that
 // waits for a key or for the application has no goroutine: its callback is called with the answer. Clients take turns at asking the
-// application (asker_line.go), and equal questions are asked once.
+// application (asker_line.go), and equal questions are asked once. The questions of one subscription go
+// together, and cost its address a turn each.
 //
 // A [Grant] is a token, or an answer of the application, that allows streams. They share it, and events cost nothing. A Grant
 // says when it ends; then the owner of the streams ends them.

@@ -20,6 +20,13 @@
 // shrinks to a [Subscriber] of 48 bytes while it does. Gzip streams that begin at about the same time
 // share one compressed snapshot of the state. Those with a pace share each compressed beat (pace_gzip.go).
 //
+// Other work that many streams need is done once too. Those with the same "every" share a pace: one timer,
+// one selection of events, and each delta. Events older than the log are read from an archive once for all
+// who ask. A mirror's stream bypasses the pipeline, and copies the log with its positions and commit times.
+//
+// Every key filter is intersected with the keys that the viewer's grants allow, also a filter that a
+// WebSocket sets later.
+//
 // An edge or a mirror may open a log before it has the older events. Only a [Pending] that needs them waits
 // (logs_older.go). They come as a new revision, in which every reader keeps its place.
 //

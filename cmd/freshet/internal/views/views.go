@@ -25,6 +25,9 @@
 // that has lost the majority. A review cannot correct a key that other sources also write, that may lack patches,
 // or whose program calls now. Such a key gets a gap, and its patches are withheld until its next full value.
 //
+// Views and feeds judge a patch's base by one rule (mergepatch.Bases), and find the topics that a loss
+// concerns in one index (topicindex).
+//
 // A view holds a source's cursor log while it reads the source, the source while delayed events wait in
 // it, the default output while reviews are due, and any other log for one round.
 package views
