@@ -12,7 +12,8 @@
 //
 // A line is first come, first served while its oldest waiter has waited for less than five seconds.
 // Otherwise the newest goes first, since it has the most patience left. The bound is one second while
-// many waiters give up, where that cannot be seen, and for a line that is far too long (patience.go).
+// many waiters give up, where that cannot be seen, for a line that is far too long, and for one that
+// may have a health check or a publish (patience.go).
 // Most waiters share one line.
 // Some addresses have their own, and take turns round-robin in three groups (order.go):
 //

@@ -262,7 +262,7 @@ func TestAMillionViewersGetIn(t *testing.T) {
 // Oldest first starves nobody in a slight overload, but would compute for impatient clients as they leave.
 func TestOrderSuitsPatientAndImpatientCrowds(t *testing.T) {
 	s := scenario{
-		viewers: 5300, ramp: 50 * time.Second, near: 500 * time.Millisecond, patience: 30 * time.Second,
+		viewers: 5300, addresses: 1000, ramp: 50 * time.Second, near: 500 * time.Millisecond, patience: 30 * time.Second,
 		cores: 1, keyExchange: 10*time.Millisecond - otherCost, limits: Limits{Handshakes: 512, AddressShare: 1},
 	}
 	if m := play(t, s); m.longest > 4*time.Second {

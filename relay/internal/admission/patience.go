@@ -1,6 +1,9 @@
 package admission
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 const (
 	// shortWait is a wait that every client tolerates.
@@ -39,10 +42,20 @@ func (p *patience) learn(isServed bool, now time.Duration) {
 // tolerableWait returns how long the oldest waiter of a line may have waited before the newest goes first.
 func (q *Queue) tolerableWait(line *list[Ticket], now time.Duration) time.Duration {
 	isHopeless := q.budget.timeFor(line.len) > hopelessWork
-	if !q.config.SeesDepartures || now < q.patience.impatientUntil || isHopeless {
+	if !q.config.SeesDepartures || now < q.patience.impatientUntil || isHopeless || q.mayHaveUrgent(line) {
 		return shortWait
 	}
 	return longWait
+}
+
+// mayHaveUrgent reports whether a health check or a publish may be among a line's waiters. These
+// time out early, and are too few for patience to notice. Behind a proxy they look like viewers.
+func (q *Queue) mayHaveUrgent(line *list[Ticket]) bool {
+	if line != &q.order.shared {
+		return line.first().client.rank > Unknown
+	}
+	proxies := q.clients[netip.Prefix{}]
+	return proxies != nil && proxies.waiters() > 0
 }
 
 // hasWaitedLong reports whether t's time in line, so far or in all, is at least shortWait.

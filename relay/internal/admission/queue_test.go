@@ -160,6 +160,37 @@ func TestLineThatIsFarTooLongTurnsAfterASecond(t *testing.T) {
 	s.wantStarts(line[249], line[248])
 }
 
+// A balancer takes a relay out after a few checks that time out, often after 2 s each.
+func TestCheckOrPublishAmongViewersDoesNotWaitLong(t *testing.T) {
+	var proxy netip.Prefix
+	for name, c := range map[string]struct{ viewers, newcomer netip.Prefix }{
+		"a balancer that is not listed":    {host(1), host(1)},
+		"a listed one":                     {proxy, proxy},
+		"one that names its viewers":       {host(3), proxy},
+		"a publisher at a crowd's address": {host(2), host(2)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScript(t, 1000, 1)
+			s.config.SeesDepartures, s.budget.keyExchange = true, 50*time.Millisecond
+			s.known.NoteRecurring(host(1))
+			s.known.NotePublisher(host(2))
+			s.greetMany(c.viewers, 40)
+			s.now += 2 * time.Second
+			s.wantStarts(s.greet(c.newcomer))
+		})
+	}
+}
+
+func TestChecksLeaveOtherAddressesOldestFirst(t *testing.T) {
+	s := newScript(t, 1000, 1)
+	s.config.SeesDepartures, s.budget.keyExchange = true, 50*time.Millisecond
+	s.known.NoteRecurring(host(1))
+	viewers := s.greetMany(host(2), 40)
+	s.now += 2 * time.Second
+	s.connect(netip.Prefix{}) // a proxy has yet to name this one
+	s.wantStarts(s.greet(host(1)), viewers[0], viewers[1])
+}
+
 func TestPublisherOnLoopbackGivesProxiesNoRank(t *testing.T) {
 	var known Known
 	known.NotePublisher(netip.MustParsePrefix("::/64"))
