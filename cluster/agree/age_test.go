@@ -325,3 +325,40 @@ func TestFailoverBeyondMostPromises(t *testing.T) {
 	s.split("abc")
 	s.want("replay", s.resume("a", seen), "second alone")
 }
+
+// Release 0.8.0 offers an event again at once if its place is in an epoch that it has forgotten.
+func TestAnswerToAnOfferNamesOnlyRecentEpochs(t *testing.T) {
+	s := newScenario(t, "ab", ringbuf.Rule{})
+	s.publish("a", "first")
+	s.age("a", recentSpans+7, "e%d")
+	l := s.log("a")
+	first, _ := l.entry(1)
+	last, _ := l.entry(l.head())
+	var got []Adoption
+	s.loses = func(m Message) bool {
+		if answer, ok := m.(Adopted); ok {
+			got = answer.Places
+		}
+		return false
+	}
+	s.relays["a"].Receive(s.now, "b", Offer{Topic: Topic(s.topic), Entries: []Entry{first, last}})
+	s.pass(time.Second)
+	if want := []Adoption{{Former: first.Position}, {last.Position, last.Position}}; !slices.Equal(got, want) {
+		t.Errorf("the places are %v, want %v", got, want)
+	}
+}
+
+// An owner whose lineage is shortened can name a place that is in nobody's lineage.
+func TestOfferEndsIfItsPlaceIsForgotten(t *testing.T) {
+	s := newScenario(t, "ab", ringbuf.Rule{})
+	s.publish("a", "first")
+	forgotten := s.log("a").position(1)
+	s.age("a", recentSpans+7, "e%d")
+	s.shorten("b")
+	x, lost := s.relays["b"].topics[s.topic], Entry{Position: Position{Epoch: 1, Seq: 1}}
+	x.unmerged, x.placed, x.offer = []Entry{lost}, map[Position]Position{}, &offerState{to: "a"}
+	s.relays["b"].Receive(s.now, "a", Adopted{Topic: Topic(s.topic), Places: []Adoption{{lost.Position, forgotten}}})
+	if x.offer.isAt("a") {
+		t.Error("the event is offered again")
+	}
+}

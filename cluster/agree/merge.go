@@ -96,11 +96,22 @@ func (r *Relay) onOffer(t *topic, from string, m Offer) {
 	switch t.role {
 	case owner:
 		places := r.merge(t, m)
+		omitPlacesBefore(places, t.target().spans.recent()) // release 0.8.0 forgets the other epochs
 		r.await(t, from, Adopted{Topic(t.name), m.Serial, places})
 	case candidate, sealed:
 		put(&t.awaitOwner, from, true)
 	default:
 		r.redirect(t, from, Request{OfferRequest, m.Serial})
+	}
+}
+
+// omitPlacesBefore clears the places that precede a lineage. A relay with that lineage would not find them in its
+// log, and would offer their events again without end.
+func omitPlacesBefore(places []Adoption, spans Lineage) {
+	for i, p := range places {
+		if spans.isShortened() && p.At.Seq < spans[0].First {
+			places[i].At = Position{}
+		}
 	}
 }
 
@@ -268,6 +279,7 @@ func (r *Relay) onAdopted(t *topic, from string, m Adopted) {
 	if !t.offer.isAt(from) || t.offer.serial != m.Serial {
 		return
 	}
+	omitPlacesBefore(m.Places, t.target().spans)
 	for _, p := range m.Places {
 		if t.placed != nil {
 			t.placed[p.Former] = p.At
