@@ -326,6 +326,19 @@ func TestFailoverBeyondMostPromises(t *testing.T) {
 	s.want("replay", s.resume("a", seen), "second alone")
 }
 
+// Release 0.8.0 replays its own events at a fork too, and they may be older than the epochs that it names.
+func TestCopyForAForkHasAllEpochs(t *testing.T) {
+	s := newScenario(t, "ab", ringbuf.Rule{})
+	s.publish("a", "first")
+	s.age("a", recentSpans+7, "e%d")
+	forked := s.log("b").outline()
+	s.age("a", 1, "later%d")
+	c := s.log("a").copyFor(forked.spans, forked.head+1, 0)
+	if c.Common != forked.head || c.Lineage.isShortened() {
+		t.Errorf("the copy follows event %d and begins with %v, want %d and the first epoch", c.Common, c.Lineage[0], forked.head)
+	}
+}
+
 // Release 0.8.0 offers an event again at once if its place is in an epoch that it has forgotten.
 func TestAnswerToAnOfferNamesOnlyRecentEpochs(t *testing.T) {
 	s := newScenario(t, "ab", ringbuf.Rule{})

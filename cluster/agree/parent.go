@@ -156,6 +156,9 @@ func (l *Log) copyLogFor(spans Lineage, head, upTo uint64) (c Copy) {
 	c.Common, _ = common(l.spans, l.head(), spans, head)
 	c.Base = max(c.Common, l.base)
 	c.Lineage = l.spans.since(c.Common)
+	if head > c.Common { // the peer replays its own events, which may be older than the epochs that it has named
+		c.Lineage = l.spans
+	}
 	if c.Common > 0 && c.Lineage.isShortened() { // release 0.8.0 crashes without the epochs of its own events
 		c.Lineage = spans.recent().continuedBy(c.Lineage, c.Common)
 	}
