@@ -103,3 +103,29 @@ func TestABacklogKeepsItsOwnShareUntilItHasCaughtUp(t *testing.T) {
 		}
 	})
 }
+
+// With its own share all the time, the stream would have sent each burst within skipAfter.
+func TestABacklogDoesNotSkipForTheTimeThatItHasYielded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestSet(t, Config{})
+		stream := replicate(t, s, "t")
+		for second := range 60 {
+			if second == 0 || second == 16 {
+				publishNumbers(t, s, "t", 1, 700)
+			}
+			publishNumbers(t, s, "t", 1, 1)
+			time.Sleep(time.Second)
+			events := uint64(50)
+			if stream.IsBacklog() {
+				events = 10
+			}
+			goal := min(stream.reader.sub.cursor.Seq()+events, stream.reader.ring.Latest().Seq())
+			for stream.reader.sub.cursor.Seq() < goal {
+				stream.Body.Next(100)
+				if stream.reader.replica.copy != nil {
+					t.Fatalf("the mirror skips after %d s", second)
+				}
+			}
+		}
+	})
+}

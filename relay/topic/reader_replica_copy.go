@@ -44,17 +44,27 @@ type race struct {
 	since time.Time     // zero = there is none
 	lag   time.Duration // at that time
 
-	hasOwnShare bool // it has hardly gained as a backlog, and does not yield to live topics until it has caught up
+	hasOwnShare bool          // it has hardly gained as a backlog, and does not yield to live topics until it has caught up
+	yielded     time.Duration // the longest wait as a backlog since it last caught up; so much lag is no reason to skip
 }
 
 // losesRace reports whether the mirror should skip to the state: it is far behind, it hardly gains, and
 // the state is much less than what it lacks. So after a stall or an outage, it gets all that the log has.
 func (r *reader) losesRace() bool {
 	last := &r.replica.race
-	lag := r.commitLag()
+	if r.ring.Lag(r.sub.cursor) < 2 {
+		*last = race{}
+		return false
+	}
+	lag, wait := r.commitLag(), r.backlogWait()
+	last.yielded = max(last.yielded, wait)
+	limit := skipAfter
+	if wait == 0 {
+		limit += last.yielded
+	}
 	switch {
-	case lag <= skipAfter:
-		*last = race{hasOwnShare: last.hasOwnShare && lag > 0}
+	case lag <= limit:
+		*last = race{hasOwnShare: last.hasOwnShare && lag > 0, yielded: last.yielded}
 		return false
 	case last.since.IsZero():
 		last.since, last.lag = time.Now(), lag
@@ -64,9 +74,8 @@ func (r *reader) losesRace() bool {
 	}
 	gains := last.lag-lag > time.Since(last.since)/10
 	last.since, last.lag = time.Now(), lag
-	if !gains && r.isBacklog() {
+	if !gains && wait > 0 {
 		last.hasOwnShare = true
-		last.since = last.since.Add(skipAfter) // as much time as a topic has that never yields
 		return false
 	}
 	lacks := r.ring.LogBytes() / max(1, r.ring.Len()) * int(r.ring.Lag(r.sub.cursor))
