@@ -129,3 +129,19 @@ func TestABacklogDoesNotSkipForTheTimeThatItHasYielded(t *testing.T) {
 		}
 	})
 }
+
+// If the rest of the first burst yielded, a second one would overrun the log.
+func TestABacklogThatHasNearedEvictionYieldsNoMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestSet(t, Config{}, func(n *cluster.Node) { n.Limits.Events = 100 })
+		stream := replicate(t, s, "t")
+		publishNumbers(t, s, "t", 1, 75)
+		time.Sleep(3 * time.Second)
+		for stream.reader.ring.Lag(stream.reader.sub.cursor) > 20 {
+			stream.Body.Next(100)
+		}
+		if stream.IsBacklog() {
+			t.Error("the last events of the burst yield")
+		}
+	})
+}

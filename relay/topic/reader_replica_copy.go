@@ -44,7 +44,7 @@ type race struct {
 	since time.Time     // zero = there is none
 	lag   time.Duration // at that time
 
-	hasOwnShare bool          // it has hardly gained as a backlog, and does not yield to live topics until it has caught up
+	hasOwnShare bool          // it has hardly gained or has neared eviction, and does not yield until it has caught up
 	yielded     time.Duration // the longest wait as a backlog since it last caught up; so much lag is no reason to skip
 }
 
@@ -56,6 +56,9 @@ func (r *reader) losesRace() bool {
 		*last = race{}
 		return false
 	}
+	if r.ring.NearsEviction(r.sub.cursor, time.Now()) { // the next burst may be as large
+		last.hasOwnShare = true
+	}
 	lag, wait := r.commitLag(), r.backlogWait()
 	last.yielded = max(last.yielded, wait)
 	limit := skipAfter
@@ -64,7 +67,7 @@ func (r *reader) losesRace() bool {
 	}
 	switch {
 	case lag <= limit:
-		*last = race{hasOwnShare: last.hasOwnShare && lag > 0, yielded: last.yielded}
+		last.since = time.Time{}
 		return false
 	case last.since.IsZero():
 		last.since, last.lag = time.Now(), lag
