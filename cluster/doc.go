@@ -39,10 +39,10 @@
 // edge outlasts TCP's retransmissions, and a far one asks for BBR (link_route.go), which it brakes when the path's queue
 // overflows (link_overflow.go).
 //
-// Older events, and topics without keys that are over 2 s late, take their turns together: as one topic, or
-// as a quarter of many, plus whatever is idle (link_backlog.go). A topic keeps its own turn if it lacks over
-// half of its retention, or keeps falling behind on an overloaded path. A link with an edge may be silent for
-// eight round trips more than another, which delays no failover.
+// Older events, and topics without keys that are over 2 s late, together get at most half of a crowded
+// link, plus whatever is idle (link_backlog.go). A topic keeps its own turn if it lacks over half of its
+// retention, or keeps falling behind on an overloaded path. A link with an edge may be silent for eight
+// round trips more than another, which delays no failover.
 //
 // An operator gets a log line for each event, not for each topic. roster logs which relays join, drain, leave, are lost and come back.
 // changes logs how many topics changed hands, and whether topics lack a standby. joinFailures logs why a relay cannot join the others.

@@ -10,13 +10,12 @@ import (
 
 // A backlog is a topic's older events, or the overdue events of a topic without keys. No state can stand
 // in for them, so they may wait for minutes. If each had a live topic's share, a hundred of them would
-// stop the live topics for that long. So all backlogs take their turns as one queue.
+// stop the live topics for that long. So all backlogs together have at most half of a crowded link. With
+// less, new viewers who wait for older events would be refused beside a few busy boards.
 
 const (
 	// overdueAfter is below the lag at which the live topics beside a backlog would be marked.
 	overdueAfter = 2 * time.Second
-	// The backlogs count as one queue for so many others, and so have a quarter of a crowded link.
-	queuesPerBacklogTurn = 3
 	// trendPeriod is the time over which a backlog's growth is judged.
 	trendPeriod = 10 * time.Second
 	// ownTurnPeriod lets it regain more than it has lost. It also bounds how long it holds up the boards
@@ -62,7 +61,7 @@ func (qs *topicQueues) popNext() (q *topicQueue, sharedWeight int) {
 		return q, 0
 	}
 	q = b.ready[0]
-	sharedWeight = min(b.weight, max(liveWeight, liveWeight*len(qs.ready)/queuesPerBacklogTurn))
+	sharedWeight = min(b.weight, liveWeight*max(1, len(qs.ready)))
 	b.remove(q)
 	b.clock, qs.clock = q.finish, max(qs.clock, b.turn)
 	return q, sharedWeight

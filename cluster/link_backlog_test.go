@@ -121,12 +121,12 @@ func TestSharesOfALink(t *testing.T) {
 	}{
 		{"backlogs alone", accounts, queues{}, 100},
 		{"backlogs beside a state", accounts, queues{"state", agree.PriorityCopy, 1}, 50},
-		{"backlogs beside many states", accounts, queues{"state", agree.PriorityCopy, 30}, 25},
+		{"backlogs beside many states", accounts, queues{"state", agree.PriorityCopy, 20}, 50},
 		{"one backlog", queues{"account", agree.PriorityEvents, 1}, queues{"state", agree.PriorityCopy, 19}, 5},
 		{"older events", queues{"match", agree.PriorityBackfill, 40}, queues{"state", agree.PriorityCopy, 1}, 50},
 		{"one topic's older events", queues{"match", agree.PriorityBackfill, 1}, queues{"state", agree.PriorityCopy, 1}, 11},
-		{"standbys", queues{"standby", agree.PriorityProtocol, 3}, accounts, 75},
-		{"the cluster's logs", queues{"access:", agree.PriorityEvents, 3}, accounts, 75},
+		{"standbys", queues{"standby", agree.PriorityProtocol, 3}, accounts, 50},
+		{"the cluster's logs", queues{"access:", agree.PriorityEvents, 3}, accounts, 50},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			const messages = 400

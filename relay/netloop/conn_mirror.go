@@ -12,15 +12,12 @@ import (
 // hold up a quiet one, the stream that has sent least must go next, and little may wait in the socket behind it.
 //
 // Hundreds of backlogs, such as fetches of older events, would still leave a live topic next to nothing. So the
-// streams whose bodies say IsBacklog take their turns as one stream.
+// streams whose bodies say IsBacklog together have at most half of a crowded path.
 
 const (
 	leastQuantum = 1 << 10
 	credit       = 4 << 10 // what a stream can save up, so that a quiet one goes before all that have a backlog
 	roundTurns   = 16      // in about so many turns, each busy stream sends once
-
-	// The backlogs count as one stream for so many live ones, and so have a quarter of a crowded path.
-	streamsPerBacklogTurn = 3
 )
 
 // A mirrorSender schedules the streams of a mirror's connection.
@@ -63,7 +60,7 @@ func (m *mirrorSender) nextQueue() *fairQueue {
 
 // chargeBacklogs follows the turn of a backlog. Together they never get more than they would one by one.
 func (m *mirrorSender) chargeBacklogs(bytes int) {
-	weight := min(1+len(m.backlogs.ready), max(1, len(m.live.ready)/streamsPerBacklogTurn))
+	weight := min(1+len(m.backlogs.ready), max(1, len(m.live.ready)))
 	m.live.clock = max(m.live.clock, m.backlogsStart)
 	m.backlogsStart = m.live.clock + int64(bytes/weight)
 }

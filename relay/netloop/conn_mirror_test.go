@@ -146,7 +146,7 @@ func TestAMirrorThatTakesNothingIsNamedOnceAndClosed(t *testing.T) {
 func TestBacklogsShareOnePartAndWhatIsIdle(t *testing.T) {
 	const seconds = 20
 	for _, x := range []struct{ live, backlogs, liveNeed, liveGet int }{
-		{1, 100, 20, 20}, {1, 100, 200, 50}, {30, 100, 200, 75}, {9, 1, 200, 90},
+		{1, 100, 20, 20}, {1, 100, 200, 50}, {30, 100, 200, 50}, {9, 1, 200, 90},
 	} {
 		m := newMirrorRig(t, x.live+x.backlogs)
 		percent := seconds * m.path.rate / 100
