@@ -58,7 +58,6 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo "JOBS=$(JOBS) packages are tested at once. With SKIPS=.ci/skips.txt, a skipped test fails unless that file lists it."
 
-# Without profile-guided optimization, which shows no measurable gain.
 .PHONY: build
 build: ## build bin/freshet, a static binary that says which commit it is of
 	@echo "building bin/freshet, which takes a while the first time"
@@ -173,7 +172,7 @@ compare: build $(BIN)/servers/.unpacked $(BIN)/bun $(BIN)/freshet-release ## ben
 	go run ./cmd/freshet/internal/tools/compare $(ARGS)
 
 .PHONY: kickoff
-kickoff: build ## benchmark 100,000 viewers at seven relays through a kill, in about five minutes (ARGS="-h" lists the flags)
+kickoff: build ## benchmark 100,000 viewers at seven relays through a kill, at one event in 10 s and pulse: 15s, in about five minutes (ARGS="-h" lists the flags)
 	go run ./cmd/freshet/internal/tools/kickoff $(ARGS)
 
 .PHONY: chaos
