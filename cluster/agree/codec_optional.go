@@ -24,6 +24,9 @@ type tag uint64
 // maxColumns bounds the tags in one extension, known or not.
 const maxColumns = 256
 
+// valueOverhead is the usual size of what a column adds to a value: skipped, and two lengths.
+const valueOverhead = 3
+
 // column holds the values of one tag.
 type column struct {
 	tag     tag
@@ -63,8 +66,11 @@ func (c *coder) optionalGroup(t tag, present bool, fields func(*coder)) {
 		col.skipped++
 		return
 	}
-	var value coder
-	fields(&value)
+	value := coders.Get().(*coder)
+	defer value.recycle()
+	value.buf = c.buf[len(c.buf):] // spare capacity, which c needs only after the value is copied
+	fields(value)
+	col.values = slices.Grow(col.values, len(value.buf)+valueOverhead)
 	col.values = binary.AppendUvarint(col.values, col.skipped)
 	col.values = appendBytes(appendBytes(col.values, value.buf), value.appendExtension(nil))
 	col.skipped = 0
@@ -81,13 +87,15 @@ func (c *coder) readValue(col *column, fields func(*coder)) {
 		col.skipped++
 		return
 	}
-	value := coder{reading: true, ahead: c.ahead}
+	value := coders.Get().(*coder)
+	defer value.recycle()
+	value.reading, value.ahead = true, c.ahead
 	var extension []byte
 	in.bytes(&value.buf)
 	in.bytes(&extension)
 	col.values, col.skipped = in.buf[in.at:], 0
 	value.readExtension(extension)
-	fields(&value)
+	fields(value)
 	if in.err != nil || value.err != nil || value.at != len(value.buf) {
 		c.fail("optional field")
 	}
