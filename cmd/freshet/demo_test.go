@@ -78,13 +78,15 @@ func demoStatus(t *testing.T, client *http.Client, url string) (answer demoAnswe
 	return answer
 }
 
-// demoSent asks the demo how many events it has published, until there are some.
+// demoSent asks the demo how many events it has published, until there are some. The first score
+// follows most of the show's head start, which takes long on a slow machine.
 func demoSent(t *testing.T, client *http.Client, url string) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); demoStatus(t, client, url).Topics[0].Sent == 0; {
+	for deadline := time.Now().Add(5 * time.Minute); demoStatus(t, client, url).Topics[0].Sent == 0; {
 		if time.Now().After(deadline) {
 			t.Fatal("nothing is published")
 		}
+		time.Sleep(50 * time.Millisecond)
 	}
 }
 
