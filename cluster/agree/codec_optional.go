@@ -24,7 +24,7 @@ type tag uint64
 // maxColumns bounds the tags in one extension, known or not.
 const maxColumns = 256
 
-// valueOverhead is the usual size of what a column adds to a value: skipped, and two lengths.
+// valueOverhead is the usual number of bytes for the three varints around a value: skipped, and two lengths.
 const valueOverhead = 3
 
 // column holds the values of one tag.
@@ -68,7 +68,7 @@ func (c *coder) optionalGroup(t tag, present bool, fields func(*coder)) {
 	}
 	value := coders.Get().(*coder)
 	defer value.recycle()
-	value.buf = c.buf[len(c.buf):] // spare capacity, which c needs only after the value is copied
+	value.buf = c.buf[len(c.buf):] // borrows c's spare capacity; the value is copied out below
 	fields(value)
 	col.values = slices.Grow(col.values, len(value.buf)+valueOverhead)
 	col.values = binary.AppendUvarint(col.values, col.skipped)

@@ -44,8 +44,9 @@ type race struct {
 	since time.Time     // zero = there is none
 	lag   time.Duration // at that time
 
-	hasOwnShare bool          // it has hardly gained or has neared eviction, and does not yield until it has caught up
-	yielded     time.Duration // the longest wait as a backlog since it last caught up; so much lag is no reason to skip
+	// These last until the mirror has caught up.
+	hasOwnShare bool          // the stream no longer yields to live topics: it hardly gained, or neared eviction
+	yielded     time.Duration // its longest wait as a backlog, which is added to skipAfter
 }
 
 // losesRace reports whether the mirror should skip to the state: it is far behind, it hardly gains, and

@@ -41,8 +41,9 @@ func (p *patience) learn(isServed bool, now time.Duration) {
 
 // tolerableWait returns how long the oldest waiter of a line may have waited before the newest goes first.
 func (q *Queue) tolerableWait(line *list[Ticket], now time.Duration) time.Duration {
+	mayBeImpatient := !q.config.SeesDepartures || now < q.patience.impatientUntil
 	isHopeless := q.budget.timeFor(line.len) > hopelessWork
-	if !q.config.SeesDepartures || now < q.patience.impatientUntil || isHopeless || q.mayHaveUrgent(line) {
+	if mayBeImpatient || isHopeless || q.mayHaveUrgent(line) {
 		return shortWait
 	}
 	return longWait
