@@ -140,6 +140,27 @@ func TestCheckFindsHabits(t *testing.T) {
 	}
 }
 
+func TestCheckWantsNoMoreEventsOnceTheIDsCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// Its ids count, but come only at the start of a stream.
+		origin := inProcess{http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "text/event-stream")
+			w.WriteHeader(http.StatusOK)
+			if r.Header.Get("Last-Event-ID") == "" {
+				for n := 100; n < 130; n++ {
+					fmt.Fprintf(w, "id: %d\n%s", n, scoreOf(n))
+				}
+			}
+			<-r.Context().Done()
+		})}
+		report := wantReport(t, scoresFeed, origin, "ids ok", "replay unknown", "unknown id unknown", "silence warning")
+		namesReplay := func(f feedcheck.Finding) bool { return strings.HasSuffix(f.Fact, "only if the origin replays.") }
+		if !slices.ContainsFunc(report, namesReplay) {
+			t.Error("no finding says that a replay is all that is missing")
+		}
+	})
+}
+
 // gapsAfterOutage runs a feed through an outage of its origin, and returns the gaps and the number of
 // events that a viewer has missed.
 func gapsAfterOutage(t *testing.T, feed string, origin *scoreboard, outage time.Duration) (gaps, missed int) {

@@ -200,7 +200,9 @@ func (e *examination) judgeAcceptance(m madeUp) (_ Verdict, consequence, advice 
 	isConfirmed, _ := m.reaction.Confirmation()
 	seesSkips := mayCount && !isConfirmed
 	otherObjected, replays := e.objectsToUnknownID(), e.replays()
+	isReplayUnknown := e.replay == nil || e.replay.isTentative
 	const risk = "Events that it cannot replay, after a long outage or its restart, are lost without a gap."
+	const factNeedsReplay = "The relay sees a loss only if the origin replays."
 	switch {
 	case replays && mayCount && e.mayWaitFor(m):
 		return Unknown, "It sent no event, but was too quiet to tell whether it waits for that id.", adviseLonger
@@ -213,8 +215,10 @@ func (e *examination) judgeAcceptance(m madeUp) (_ Verdict, consequence, advice 
 		return Unknown, "It reports an id beyond its newest, so its history may still reach back that far.",
 			"Check again once the origin has dropped old events."
 	case mayCount && e.replay != nil && e.mayHoldBack(e.replay.record):
-		return Unknown, "The relay sees a loss only if the origin replays.", adviseUnbuffered
-	case seesSkips && (replays || e.replay == nil || e.replay.isTentative):
+		return Unknown, factNeedsReplay, adviseUnbuffered
+	case seesSkips && stepsLeft == 0 && isReplayUnknown:
+		return Unknown, factNeedsReplay, adviseLonger
+	case seesSkips && (replays || isReplayUnknown):
 		return Unknown, fmt.Sprintf("The relay sees a loss only if the ids count, which takes %s to tell.", plural(stepsLeft, "more event")), adviseLonger
 	case replays:
 		return Warning, e.reach + " " + risk, "Keep its history through restarts, and for longer than any outage. " + e.adviseReporting()
