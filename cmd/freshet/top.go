@@ -30,7 +30,8 @@ a terminal it refreshes every two seconds; otherwise it prints once. Rates are t
 DELAY is the mean latency from commit to delivery; a region has that of its slowest relay. FULL is how
 much is in use of limits.connections or limits.subscribers, whichever is fuller. STATE names what is
 wrong: lost, no response, slow to respond, late (by a second or more), congested (the network is too
-narrow for the viewers), or nearly full (from 80%).
+narrow for the viewers), nearly full (from 80%), or unreachable (all relays of a region). It also counts
+the new connections that are waiting for a handshake.
 
 LAG is how long a feed's oldest message has waited for its commit, or the feed for a connection.
 EVENT DELAY is the age of its newest items at their commit, if it has event_time.
