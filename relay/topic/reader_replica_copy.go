@@ -46,7 +46,7 @@ type race struct {
 
 	// These last until the mirror has caught up.
 	hasOwnShare bool          // the stream no longer yields to live topics: it hardly gained, or neared eviction
-	yielded     time.Duration // its longest wait as a backlog, which is added to skipAfter
+	yielded     time.Duration // its longest wait as a backlog, which is added to skipAfter once it no longer yields
 }
 
 // losesRace reports whether the mirror should skip to the state: it is far behind, it hardly gains, and
