@@ -82,7 +82,7 @@ func (r *rig) start() {
 	if r.setUp != nil {
 		r.setUp(n)
 	}
-	r.relay, err = relay.New(relay.Config{Logs: n, Log: log, Dev: true, Topics: relay.Topics{Rules: &r.rules}})
+	r.relay, err = relay.New(relay.Config{Logs: n, Log: log, Dev: true, Topics: relay.Topics{Rules: new(r.rules)}})
 	r.must(err)
 	r.views, err = Open(r.config, log)
 	r.must(err)
