@@ -38,8 +38,8 @@ fails or tells them to move. For a private topic, set FRESHET_TOKEN.
   freshet bench -follow scores -url https://events.example.com -connections 10000 -ramp 1m -duration 10m
 
 It prints progress on standard error each second, and then a report. The exit status is 1 if an event was
-missed without a gap or doubled, if no new event came, or if a viewer was refused for good, or has spent the
-last ten seconds without a stream or a value, stale or partial.
+missed without a gap or doubled, if no new event came, or if a viewer was refused permanently. It is also 1
+if, for the last ten seconds, a viewer had no stream or no value, or was stale or partial.
 
 -suite starts relays of its own, and prints each result beside its target. -cluster starts a
 cluster of three relays. It prints how long a subscriber waits for the next event when a relay is killed or
