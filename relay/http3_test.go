@@ -15,6 +15,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/quic-go/quic-go"
+
+	"freshet/relay/topic"
 )
 
 // Clients are told of HTTP/3 when their stream broke, if the relay has headroom; with InviteAll they all are. Nobody is told without TLS,
@@ -147,26 +149,19 @@ func TestHTTP3SharesConnections(t *testing.T) {
 // A relay that drains tells every connection to go at once, by GOAWAY, while its streams are let go one after the
 // other. Who comes meanwhile by TCP is told when to come back; by UDP it is refused, and turns to TCP.
 func TestDrainSaysGoAway(t *testing.T) {
-	streams := map[string]int{"h2": 900, "h3": 100} // on one connection: they are let go over a millisecond for each
-	r := serveRelay(t, Config{Drain: time.Minute})
+	r := serveRelay(t, Config{Drain: time.Hour})
 	clients := make(map[string]protocol)
-	var all []*puppet
 	for _, p := range r.protocols(t) {
-		if clients[p.name] = p; streams[p.name] == 0 {
-			continue
-		}
-		all = append(all, p.subscribe(t, "/events/t")) // the others share its connection
-		var joining sync.WaitGroup
-		joined := make(chan *puppet, streams[p.name])
-		for range streams[p.name] - 1 {
-			joining.Go(func() { joined <- p.subscribe(t, "/events/t") })
-		}
-		joining.Wait()
-		close(joined)
-		for s := range joined {
-			all = append(all, s)
-		}
+		clients[p.name] = p
 	}
+	var all []*puppet
+	for range 100 {
+		all = append(all, clients["h2"].subscribe(t, "/events/t"), clients["h3"].subscribe(t, "/events/t"))
+	}
+	releaseTCP, releaseUDP := r.holdConnection(t, clients["h2"]), r.holdConnection(t, clients["h3"])
+	last := joinTopic(t, r.Relay, "t", topic.Start{}) // the drain goes on until it leaves
+	leave := sync.OnceFunc(func() { last.Close(nil) })
+	defer leave()
 	r.cancel()
 	eventually(t, "it drains", r.draining)
 
@@ -197,12 +192,15 @@ func TestDrainSaysGoAway(t *testing.T) {
 		refused, ok := errors.AsType[*quic.TransportError](err)
 		return ok && refused.ErrorCode == quic.ConnectionRefused
 	})
-	if n := r.admission.subscribers.Taken(); n == 0 {
-		t.Error("everybody has been let go already: this shows nothing")
+	if r.untilStop.Err() != nil {
+		t.Error("the drain is over already: this shows nothing")
 	}
 	for _, s := range all {
 		s.WantEnd()
 	}
+	releaseTCP()
+	releaseUDP()
+	leave()
 	r.shut(t)
 	for _, address := range []string{r.plain, r.public} {
 		if c, err := net.Dial("tcp", address); err == nil {

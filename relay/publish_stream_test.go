@@ -276,11 +276,12 @@ func TestPublishStreamManyEvents(t *testing.T) {
 func TestPublishStreamWhileDraining(t *testing.T) {
 	for i, name := range []string{"http1", "h2c", "h2", "h3"} {
 		t.Run(name, func(t *testing.T) {
-			r := serveRelay(t, Config{})
+			r := serveRelay(t, Config{Drain: time.Hour})
 			p := r.protocols(t)[i]
 			pub := p.publish(t, "t", "Accept", "application/x-ndjson")
 			pub.Send("data: 1\n\n")
 			pub.WantAck(1)
+			release := r.holdConnection(t, p)
 			go r.cancel()
 			if !pub.lines.Scan() {
 				t.Fatal("no last line: ", pub.lines.Err())
@@ -289,6 +290,7 @@ func TestPublishStreamWhileDraining(t *testing.T) {
 			if err := json.Unmarshal(pub.lines.Bytes(), &problem); err != nil || problem.Status != http.StatusServiceUnavailable || problem.Count != 1 {
 				t.Errorf("the last line is %s", pub.lines.Bytes())
 			}
+			release()
 			r.shut(t)
 		})
 	}

@@ -217,6 +217,16 @@ func (s *servedRelay) shut(t testing.TB) {
 	s.done = nil
 }
 
+// holdConnection keeps a request open on the client's connection until release is called. A relay that drains closes an HTTP/3
+// connection soon after its last request, and the client loses what it has not read by then. Config.Drain must be long.
+func (s *servedRelay) holdConnection(t testing.TB, p protocol) (release func()) {
+	t.Helper()
+	before := s.admission.publishes.Taken()
+	slow := p.publish(t, "held", "Content-Type", "text/plain")
+	eventually(t, "a request is open over "+p.name, func() bool { return s.admission.publishes.Taken() > before })
+	return func() { slow.body.Close() }
+}
+
 // inHandlers is how many requests are in their handlers.
 func (s *servedRelay) inHandlers() (n int) {
 	for _, e := range s.engines {

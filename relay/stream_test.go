@@ -320,11 +320,15 @@ func TestStreamEnds(t *testing.T) {
 
 // When the relay stops, every stream ends after a whole event, with a retry.
 func TestStreamDrains(t *testing.T) {
-	r := serveRelay(t, Config{})
+	r := serveRelay(t, Config{Drain: time.Hour})
 	var all []*puppet
+	var release func()
 	for _, p := range r.protocols(t) {
 		for range 10 {
 			all = append(all, p.subscribe(t, "/events/t"))
+		}
+		if p.name == "h3" {
+			release = r.holdConnection(t, p)
 		}
 	}
 	publishNumbers(t, r.Relay, "t", 1, 3)
@@ -339,5 +343,6 @@ func TestStreamDrains(t *testing.T) {
 			t.Errorf("the stream ended with %q", s.tail)
 		}
 	}
+	release()
 	r.shut(t)
 }
