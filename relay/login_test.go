@@ -258,8 +258,8 @@ func TestArrivalsWaitForTheApplication(t *testing.T) {
 	app := roundTripper(func(req *http.Request) (*http.Response, error) {
 		select {
 		case <-answers:
-		case <-req.Context().Done():
-			return nil, req.Context().Err()
+		case <-t.Context().Done(): // not the request's, which may time out before everybody has come
+			return nil, t.Context().Err()
 		}
 		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody, Request: req}, nil
 	})
@@ -268,7 +268,7 @@ func TestArrivalsWaitForTheApplication(t *testing.T) {
 	opened := make(chan error)
 	for _, p := range protocols {
 		for i := range crowd {
-			go func() {
+			s.arrive(t, func() {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				for {
@@ -289,7 +289,7 @@ func TestArrivalsWaitForTheApplication(t *testing.T) {
 					opened <- err
 					return
 				}
-			}()
+			})
 		}
 	}
 	eventually(t, "all wait, and none is in its handler", func() bool {

@@ -227,6 +227,15 @@ func (s *servedRelay) holdConnection(t testing.TB, p protocol) (release func()) 
 	return func() { slow.body.Close() }
 }
 
+// arrive runs a client in a goroutine, and waits until the relay counts one more subscriber. If a crowd connects all at once, a busy
+// machine lets some of its handshakes time out.
+func (s *servedRelay) arrive(t testing.TB, client func()) {
+	t.Helper()
+	before := s.Subscribers()
+	go client()
+	eventually(t, "a subscriber arrives", func() bool { return s.Subscribers() > before })
+}
+
 // inHandlers is how many requests are in their handlers.
 func (s *servedRelay) inHandlers() (n int) {
 	for _, e := range s.engines {

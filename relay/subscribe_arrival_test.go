@@ -32,7 +32,7 @@ func TestArrivalsWaitWithoutAPlace(t *testing.T) {
 	opened := make(chan error)
 	for _, p := range protocols {
 		for range crowd {
-			go func() {
+			s.arrive(t, func() {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				req, err := http.NewRequestWithContext(ctx, "GET", p.url+"/events/"+p.name, nil)
@@ -43,7 +43,7 @@ func TestArrivalsWaitWithoutAPlace(t *testing.T) {
 					}
 				}
 				opened <- err
-			}()
+			})
 		}
 	}
 	eventually(t, "all wait, and none is in its handler", func() bool {
