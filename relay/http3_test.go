@@ -9,14 +9,11 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/quic-go/quic-go"
-
-	"freshet/relay/topic"
 )
 
 // Clients are told of HTTP/3 when their stream broke, if the relay has headroom; with InviteAll they all are. Nobody is told without TLS,
@@ -158,10 +155,7 @@ func TestDrainSaysGoAway(t *testing.T) {
 	for range 100 {
 		all = append(all, clients["h2"].subscribe(t, "/events/t"), clients["h3"].subscribe(t, "/events/t"))
 	}
-	releaseTCP, releaseUDP := r.holdConnection(t, clients["h2"]), r.holdConnection(t, clients["h3"])
-	last := joinTopic(t, r.Relay, "t", topic.Start{}) // the drain goes on until it leaves
-	leave := sync.OnceFunc(func() { last.Close(nil) })
-	defer leave()
+	release := r.holdDrain(t, clients["h2"], clients["h3"])
 	r.cancel()
 	eventually(t, "it drains", r.draining)
 
@@ -198,9 +192,7 @@ func TestDrainSaysGoAway(t *testing.T) {
 	for _, s := range all {
 		s.WantEnd()
 	}
-	releaseTCP()
-	releaseUDP()
-	leave()
+	release()
 	r.shut(t)
 	for _, address := range []string{r.plain, r.public} {
 		if c, err := net.Dial("tcp", address); err == nil {

@@ -281,7 +281,7 @@ func TestPublishStreamWhileDraining(t *testing.T) {
 			pub := p.publish(t, "t", "Accept", "application/x-ndjson")
 			pub.Send("data: 1\n\n")
 			pub.WantAck(1)
-			release := r.holdConnection(t, p)
+			release := r.holdDrain(t, p)
 			go r.cancel()
 			if !pub.lines.Scan() {
 				t.Fatal("no last line: ", pub.lines.Err())

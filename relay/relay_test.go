@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -217,14 +218,25 @@ func (s *servedRelay) shut(t testing.TB) {
 	s.done = nil
 }
 
-// holdConnection keeps a request open on the client's connection until release is called. A relay that drains closes an HTTP/3
-// connection soon after its last request, and the client loses what it has not read by then. Config.Drain must be long.
-func (s *servedRelay) holdConnection(t testing.TB, p protocol) (release func()) {
+// holdDrain keeps a drain from ending, and a request open on each client's connection, until release is called. Otherwise a connection
+// is closed soon after its last stream, and over HTTP/3 the client loses what it has not read by then. Config.Drain must be long.
+func (s *servedRelay) holdDrain(t testing.TB, protocols ...protocol) (release func()) {
 	t.Helper()
-	before := s.admission.publishes.Taken()
-	slow := p.publish(t, "held", "Content-Type", "text/plain")
-	eventually(t, "a request is open over "+p.name, func() bool { return s.admission.publishes.Taken() > before })
-	return func() { slow.body.Close() }
+	var publishers []*puppetPublisher
+	for _, p := range protocols {
+		before := s.admission.publishes.Taken()
+		publishers = append(publishers, p.publish(t, "held", "Content-Type", "text/plain"))
+		eventually(t, "a request is open over "+p.name, func() bool { return s.admission.publishes.Taken() > before })
+	}
+	subscriber := joinTopic(t, s.Relay, "held", topic.Start{})
+	release = sync.OnceFunc(func() {
+		for _, p := range publishers {
+			p.body.Close()
+		}
+		subscriber.Close(nil)
+	})
+	t.Cleanup(release)
+	return release
 }
 
 // arrive runs a client in a goroutine, and waits until the relay counts one more subscriber. If a crowd connects all at once, a busy

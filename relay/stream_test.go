@@ -320,17 +320,15 @@ func TestStreamEnds(t *testing.T) {
 
 // When the relay stops, every stream ends after a whole event, with a retry.
 func TestStreamDrains(t *testing.T) {
-	r := serveRelay(t, Config{Drain: time.Hour})
+	r := serveRelay(t, Config{Drain: time.Hour, Heartbeat: time.Hour})
 	var all []*puppet
-	var release func()
-	for _, p := range r.protocols(t) {
+	protocols := r.protocols(t)
+	for _, p := range protocols {
 		for range 10 {
 			all = append(all, p.subscribe(t, "/events/t"))
 		}
-		if p.name == "h3" {
-			release = r.holdConnection(t, p)
-		}
 	}
+	release := r.holdDrain(t, protocols...)
 	publishNumbers(t, r.Relay, "t", 1, 3)
 	for _, s := range all {
 		s.WantNumbers(1, 3)
