@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -71,6 +72,18 @@ func TestGoldenRecordsOfASingleRelay(t *testing.T) {
 	checkSideFiles(t, folder, 7)
 	if presence, _ := readPresence(folder); presence == nil || isMembersPresence(presence) {
 		t.Errorf("the file presence reads as %x, want a single relay's", presence)
+	}
+}
+
+// The same for release 0.9.0, whose whole logs have more than 128 epochs, and the time at which they began.
+func TestGoldenRecordsWithLongLineages(t *testing.T) {
+	pages := checkSideFiles(t, "testdata/ddd25ebf/history", 5)
+	isLongAndDated := func(page agree.Page) bool {
+		hasBirth := !reflect.ValueOf(page.Copy).FieldByName("born").IsZero()
+		return len(page.Copy.Lineage) > 128 && hasBirth
+	}
+	if !slices.ContainsFunc(pages, isLongAndDated) {
+		t.Error("no record has more than 128 epochs and the time at which its log began")
 	}
 }
 

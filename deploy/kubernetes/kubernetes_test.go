@@ -11,7 +11,7 @@ import (
 )
 
 // previousRelease is the commit of release 0.7.0.
-const previousRelease = "99d02d2e"
+const previousRelease = "ddd25ebf"
 
 func TestOperations(t *testing.T) {
 	n := newNamespace(t)

@@ -9,9 +9,9 @@ import (
 	"freshet/cmd/freshet/child"
 )
 
-// A topic with more epochs than the last release remembers goes from that to this source and back: first in
+// A topic with more epochs than 0.8.0 remembers goes from a release to this source and back: first in
 // a single relay's history, and then in a cluster. Its retained events are recent, or 0.8.0 would crash by itself.
-func TestReleaseOldTopic(t *testing.T) { forReleases(t, releases[len(releases)-1:], testOldTopic) }
+func TestReleaseOldTopic(t *testing.T) { forReleases(t, releases[7:], testOldTopic) }
 
 func testOldTopic(t *testing.T, old release) {
 	const retained = 50

@@ -40,6 +40,7 @@ var releases = []release{
 	newRelease("0.6.0", "874ad2ce"),
 	newRelease("0.7.0", "aae7bb8e"),
 	newRelease("0.8.0", "99d02d2e"),
+	newRelease("0.9.0", "ddd25ebf"),
 }
 
 func newRelease(number, commit string) release {
