@@ -137,6 +137,16 @@ func writeCluster(w io.Writer, s clusterStatus, now time.Time) error {
 	return err
 }
 
+// compareVersions orders versions by their leading numbers, so that 0.9.0 precedes 0.10.0, and then as text.
+func compareVersions(a, b string) int {
+	numbers := func(version string) []int {
+		n := make([]int, 3)
+		_, _ = fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.%d", &n[0], &n[1], &n[2]) // missing ones are 0
+		return n
+	}
+	return cmp.Or(slices.Compare(numbers(a), numbers(b)), cmp.Compare(a, b))
+}
+
 // writeVersions prints which relays run each version, and which are outdated or incompatible.
 func writeVersions(w io.Writer, s cluster.Status) {
 	byVersion := map[string][]string{}
@@ -148,7 +158,7 @@ func writeVersions(w io.Writer, s cluster.Status) {
 			byVersion[m.Version] = append(byVersion[m.Version], m.Name)
 		}
 	}
-	for _, version := range slices.Sorted(maps.Keys(byVersion)) {
+	for _, version := range slices.SortedFunc(maps.Keys(byVersion), compareVersions) {
 		fmt.Fprintf(w, "version %s: %s\n", strings.Trim(strconv.Quote(version), `"`), strings.Join(byVersion[version], ", "))
 	}
 	if len(s.Outdated) > 0 {

@@ -158,3 +158,16 @@ error: d runs an incompatible release: it speaks link protocol 9, this relay spe
 		t.Errorf("got\n%swant\n%s", &out, want)
 	}
 }
+
+func TestWriteVersionsSortsByNumber(t *testing.T) {
+	var status cluster.Status
+	var want, out strings.Builder
+	for _, version := range []string{"devel", "0.9.0", "0.9.2", "0.9.10", "0.10.0", "0.11.0-rc1", "0.11.0-rc2", "2.0.0", "10.0.0"} {
+		status.Members = append(status.Members, cluster.MemberStatus{Name: "a", Version: version})
+		want.WriteString("version " + version + ": a\n")
+	}
+	writeVersions(&out, status)
+	if out.String() != want.String() {
+		t.Errorf("got\n%swant\n%s", &out, &want)
+	}
+}
