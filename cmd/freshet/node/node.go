@@ -81,6 +81,7 @@ func Open(c *config.Config, o Options) (*Node, error) {
 	}
 	if host, ok := o.Network.(virtualHost); ok {
 		host.AttachRelay(n.relay)
+		n.folder = "" // a hot upgrade needs a socket
 	}
 	return n, nil
 }

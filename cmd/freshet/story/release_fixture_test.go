@@ -7,9 +7,11 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"freshet/cmd/freshet/config"
@@ -45,7 +47,11 @@ func (x exchange) check(t *testing.T, url string) (id string) {
 	if x.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+x.Token)
 	}
-	res, err := http.DefaultClient.Do(req)
+	client := http.DefaultClient
+	if virtualNetworkOf(t) != nil {
+		client = clientFor(t)
+	}
+	res, err := client.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +81,53 @@ func (x exchange) check(t *testing.T, url string) (id string) {
 // On a history that the release wrote, and with the release's ids, a relay responds as that did.
 func TestReleaseHistory(t *testing.T) { forReleases(t, releases, testHistory) }
 
+// afterFixtures is later than every time in the fixtures, except the expiry of their tokens and revocations.
+var afterFixtures = time.Date(2040, time.January, 1, 0, 0, 0, 0, time.UTC)
+
 func testHistory(t *testing.T, old release) {
+	var exchanges []exchange
+	text, _ := os.ReadFile(old.fixture() + "/responses.json")
+	if err := json.Unmarshal(text, &exchanges); err != nil {
+		t.Fatal(err)
+	}
+	t.Run("at a fixed date", func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T) {
+			time.Sleep(time.Until(afterFixtures))
+			url := serveHistory(t, old)
+			for _, x := range exchanges {
+				x.check(t, url)
+			}
+		})
+	})
+	t.Run("today with real sockets", func(t *testing.T) {
+		started := time.Now()
+		url := serveHistory(t, old)
+		for _, x := range exchanges {
+			if x.validFrom(t).Before(started) {
+				x.check(t, url)
+			}
+		}
+	})
+}
+
+var sinceMember = regexp.MustCompile(`"since":"([^"]+)"`)
+
+// validFrom returns from when a relay gives the response; zero: always. A relay does not report
+// a silence at once if its clock says that event_timeout has yet to pass.
+func (x exchange) validFrom(t *testing.T) time.Time {
+	match := sinceMember.FindStringSubmatch(strings.Join(x.Events, "\n"))
+	if match == nil {
+		return time.Time{}
+	}
+	since, err := time.Parse(time.RFC3339, match[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return since.Add(time.Minute) // longer than any fixture's event_timeout
+}
+
+// serveHistory runs a relay on a copy of the release's history until the test ends.
+func serveHistory(t *testing.T, old release) (url string) {
 	c, err := config.Load(config.Layers{File: old.fixture() + "/relay.yaml", Environ: []string{
 		"FRESHET_LISTEN_PLAIN=127.0.0.1:0", "FRESHET_LISTEN_ADMIN=127.0.0.1:0", "FRESHET_DRAIN=100ms", "FRESHET_HISTORY_DIR=" + t.TempDir(),
 	}})
@@ -88,24 +140,33 @@ func testHistory(t *testing.T, old release) {
 	if err := os.CopyFS(c.History.Dir, os.DirFS(old.fixture()+"/history")); err != nil {
 		t.Fatal(err)
 	}
-	relay, err := node.Open(c, node.Options{Log: slog.New(slog.DiscardHandler)})
+	options := node.Options{Log: slog.New(slog.DiscardHandler)}
+	var virtual *virtualHost
+	if network := virtualNetworkOf(t); network != nil {
+		virtual = &virtualHost{Host: network.Host("relay"), feedClient: clientFor(t)}
+		options.Network = virtual
+		c.Listen.Plain, c.Listen.Admin = "", ""
+	}
+	relay, err := node.Open(c, options)
 	if err != nil {
 		t.Fatal(err)
+	}
+	url, adminURL := relay.URL(), relay.AdminURL()
+	if virtual != nil {
+		var stop func()
+		url, adminURL, stop = virtual.serve(t)
+		t.Cleanup(stop)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- relay.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
 	eventually(t, "the relay is ready", func() (string, bool) {
-		return "not yet", adminView{t: t, admin: relay.AdminURL()}.count("freshet_relay_ready") == 1
+		return "not yet", adminView{t: t, admin: adminURL}.count("freshet_relay_ready") == 1
 	})
-	var exchanges []exchange
-	text, _ := os.ReadFile(old.fixture() + "/responses.json")
-	if err := json.Unmarshal(text, &exchanges); err != nil {
-		t.Fatal(err)
+	if virtual != nil {
+		synctest.Wait() // only real listeners hold requests back until the feeds' outages are restored
 	}
-	for _, x := range exchanges {
-		x.check(t, relay.URL())
-	}
+	return url
 }
 
 func TestReleaseConfiguration(t *testing.T) { forReleases(t, releases, testConfiguration) }
