@@ -802,3 +802,85 @@ tests:
               summary: "mirror cannot keep up with its topics: the path to it is too slow"
               runbook: runbook.md#freshetrelaybehind
       - {eval_time: 15m, alertname: FreshetViewersMissEvents}
+
+  - name: a relay crashes six times between two scrapes
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="freshet", instance="a:8081"}', values: "0x9 590x50"}
+      - {series: 'freshet_cluster_link_reconnects_total{job="freshet", instance="b:8081", peer="a"}', values: "0x9 6x50"}
+      - {series: 'freshet_cluster_link_reconnects_total{job="freshet", instance="c:8081", peer="a"}', values: "2x9 8x50"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: FreshetRelayKeepsRestarting}
+      - eval_time: 10m
+        alertname: FreshetRelayKeepsRestarting
+        exp_alerts:
+          - exp_labels: {severity: warning, job: freshet, peer: "a"}
+            exp_annotations:
+              summary: "a of freshet keeps restarting"
+              runbook: runbook.md#freshetrelaykeepsrestarting
+      - {eval_time: 41m, alertname: FreshetRelayKeepsRestarting}
+
+  - name: a lasting crash loop is one alert
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="freshet", instance="a:8081"}', values: "0+60x60"}
+      - {series: 'freshet_cluster_link_reconnects_total{job="freshet", instance="b:8081", peer="a"}', values: "0+10x60"}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: FreshetRelayKeepsRestarting
+        exp_alerts:
+          - exp_labels: {severity: warning, job: freshet, instance: "a:8081"}
+            exp_annotations:
+              summary: "a:8081 of freshet keeps restarting"
+              runbook: runbook.md#freshetrelaykeepsrestarting
+
+  - name: a single relay crashes after each back-off of five minutes
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="freshet", instance="a:8081"}', values: "0 stale _x4 360 stale _x4 720 stale _x4 1080 stale _x4 1440 stale _x4 1800 stale _x4 2160 stale _x4 2520 stale _x4 2880 stale _x4 3240 stale _x4"}
+    alert_rule_test:
+      - {eval_time: 23m, alertname: FreshetRelayKeepsRestarting}
+      - eval_time: 24m
+        alertname: FreshetRelayKeepsRestarting
+        exp_alerts:
+          - exp_labels: {severity: warning, job: freshet, instance: "a:8081"}
+            exp_annotations:
+              summary: "a:8081 of freshet keeps restarting"
+              runbook: runbook.md#freshetrelaykeepsrestarting
+      - eval_time: 53m
+        alertname: FreshetRelayKeepsRestarting
+        exp_alerts:
+          - exp_labels: {severity: warning, job: freshet, instance: "a:8081"}
+            exp_annotations:
+              summary: "a:8081 of freshet keeps restarting"
+              runbook: runbook.md#freshetrelaykeepsrestarting
+
+  - name: a rolling upgrade, a rollback and a second upgrade are no crash loop
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="freshet", instance="a:8081"}', values: "0 50x2 230x2 410x53"}
+      - {series: 'process_start_time_seconds{job="freshet", instance="b:8081"}', values: "0x1 110x2 290x2 470x52"}
+      - {series: 'process_start_time_seconds{job="freshet", instance="c:8081"}', values: "0x60"}
+      - {series: 'freshet_cluster_link_reconnects_total{job="freshet", instance="b:8081", peer="a"}', values: "40 41 0 0 1 0 0 1 0x52"}
+      - {series: 'freshet_cluster_link_reconnects_total{job="freshet", instance="c:8081", peer="a"}', values: "0 1x2 2x2 3x53"}
+      - {series: 'freshet_cluster_link_reconnects_total{job="freshet", instance="c:8081", peer="b"}', values: "0x1 1x2 2x2 3x52"}
+    promql_expr_test:
+      - {eval_time: 1h, expr: *fired, exp_samples: []}
+
+  - name: a flapping network is no crash loop, and other programs do not count
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="freshet", instance="a:8081"}', values: "0x60"}
+      - {series: 'freshet_cluster_link_reconnects_total{job="freshet", instance="b:8081", peer="a"}', values: "0+2x60"}
+      - {series: 'process_start_time_seconds{job="other", instance="x:8081"}', values: "0+60x60"}
+    promql_expr_test:
+      - {eval_time: 1h, expr: *fired, exp_samples: []}
+
+  - name: one flapping link and a restart are no crash loop
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="freshet", instance="a:8081"}', values: "0x9 590x50"}
+      - {series: 'freshet_cluster_link_reconnects_total{job="freshet", instance="b:8081", peer="a"}', values: "0+2x60"}
+      - {series: 'freshet_cluster_link_reconnects_total{job="freshet", instance="c:8081", peer="a"}', values: "0x9 1x50"}
+    promql_expr_test:
+      - {eval_time: 1h, expr: *fired, exp_samples: []}

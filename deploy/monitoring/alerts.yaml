@@ -43,6 +43,21 @@ groups:
           summary: "{{ $labels.instance }} of {{ $labels.job }} is down or not ready"
           runbook: runbook.md#freshetrelaynotready
 
+      # An upgrade, a rollback and a second upgrade are three restarts. The range holds five at Kubernetes' longest
+      # back-off. A scrape shows at most one restart, so the second clause takes the count of the relay's peers,
+      # without the extrapolation of increase(). If no process has restarted, only the network is flapping.
+      - alert: FreshetRelayKeepsRestarting
+        expr: |
+          changes(process_start_time_seconds{job=~"freshet.*"}[30m]) > 3
+            or on (job) (
+              min by (job, peer) (freshet_cluster_link_reconnects_total - min_over_time(freshet_cluster_link_reconnects_total[30m])) > 4
+                and on (job) changes(process_start_time_seconds{job=~"freshet.*"}[30m]) > 0
+            )
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.instance $labels.peer }} of {{ $labels.job }} keeps restarting"
+          runbook: runbook.md#freshetrelaykeepsrestarting
+
       # A relay rejects requests while it starts or drains, so this rule and FreshetPublishingFails ignore it until
       # that has left the range. The minimum count keeps a few requests on an idle relay from paging.
       - alert: FreshetViewersTurnedAway

@@ -58,6 +58,7 @@ func startPrometheus(t *testing.T, jobs map[string][]string) prometheus {
 	quick := regexp.MustCompile(`for: \w+`).ReplaceAllString(regexp.MustCompile(`\[\d+m\]`).ReplaceAllString(string(rules), "[10s]"), "for: 1s")
 	quick = strings.Replace(quick, "event_age_seconds > 1800", "event_age_seconds > 5", 1)
 	quick = strings.Replace(quick, "time() - 20 * 60", "time() - 10", 1)
+	quick = strings.Replace(quick, `"freshet.*"}[10s]) > 3`, `"freshet.*"}[1m]) > 3`, 1) // room for four restarts
 	type config = map[string]any
 	var scrapes []config
 	for job, admins := range jobs {

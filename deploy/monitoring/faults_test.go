@@ -10,6 +10,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -38,6 +39,21 @@ var allFaults = []fault{
 		relay := s.relay()
 		_ = relay.Kill()
 		return []string{relay.URL("admin")}
+	}},
+	{"freshet-crashing", []string{"FreshetRelayKeepsRestarting"}, func(s *scene) []string {
+		free, err := child.FreeAddresses(1)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		program := stage.Program(s.t, "freshet")
+		s.every(time.Second, func() {
+			life, cancel := context.WithTimeout(s.ctx, 3*time.Second)
+			defer cancel()
+			relay := exec.CommandContext(life, program, "run", "-until-stdin-ends", "-plain", "127.0.0.1:0", "-admin", free[0])
+			_, _ = relay.StdinPipe() // fails only without file descriptors, as Run then does
+			_ = relay.Run()          // it is killed
+		})
+		return free
 	}},
 	{"freshet-minority", []string{"FreshetMajorityLost"}, func(s *scene) []string {
 		last := s.member("last", "")
