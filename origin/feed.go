@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"freshet/origin/internal/feedstate"
 	"freshet/origin/sse"
 	"freshet/ringbuf"
 )
@@ -13,12 +14,18 @@ import (
 // while there is no relay. It is an http.Handler; mount it where you like:
 //
 //	http.Handle("GET /events", feed)            // all topics, or ?topic=
-//	http.Handle("GET /events/{topic...}", feed) // one topic each
+//	http.Handle("GET /events/{topic...}", feed) // one topic each, but all topics at /events/
 //
 // A stream of all topics names each event's topic in a topic field, as a Source with a Prefix expects. All topics share
 // one log, one order and one sequence of ids, so a client can resume from any id that it saw: with Last-Event-ID, or
 // last_event_id in the query. Otherwise it begins live, or where from= says (live, oldest, -N, or a time). If events
 // are missing for a client, it gets a freshet.gap event.
+//
+// With from=state, a client gets each key's newest event, removals included, at its start and after a gap. For that
+// the Feed keeps up to 100,000 keys and 32 MiB beyond its log, until their topic ends. Then it evicts the oldest
+// removals, and then the oldest values, with a warning to slog's default logger if a client has asked for the state.
+//
+// Middleware must pass Flush on, or have Unwrap: see http.ResponseController. Otherwise the response is a 500.
 //
 // The zero value works. Fields must not change after the first use.
 type Feed struct {
@@ -45,9 +52,12 @@ type Feed struct {
 	closed chan struct{} // closed by Close
 	close  sync.Once
 
-	// mu guards ended: the topics that have ended, "" for all.
+	warnings feedWarnings
+
+	// mu guards all below, and appends to the ring.
 	mu    sync.Mutex
-	ended map[string]bool
+	ended map[string]bool // the topics that have ended, "" for all
+	state feedstate.State
 }
 
 func (f *Feed) setUp() {
@@ -67,6 +77,8 @@ func (f *Feed) setUp() {
 		f.places = make(chan struct{}, f.MaxStreams)
 		f.closed = make(chan struct{})
 		f.ended = make(map[string]bool)
+		f.warnings.eviction.Interval = time.Minute
+		f.warnings.noFlush.Interval = time.Minute
 	})
 }
 
@@ -108,17 +120,28 @@ func (f *Feed) append(topic string, e Event, end bool) (string, error) {
 		return "", fmt.Errorf("origin: event takes %d bytes in the stream, and the feed keeps only Bytes, %d", len(body), f.Bytes)
 	}
 	f.mu.Lock()
-	defer f.mu.Unlock()
 	if f.ended[topic] || f.ended[""] {
+		f.mu.Unlock()
 		return "", fmt.Errorf("origin: topic %q of the feed has ended", topic)
 	}
 	if end {
 		f.ended[topic] = true
+		f.state.Free(topic)
 		if topic != "" {
 			time.AfterFunc(f.Age, func() { f.forget(topic) })
 		}
 	}
-	return f.ring.ID(f.ring.Append(ringbuf.Entry{Body: body, ID: e.ID, Commit: time.Now()})), nil
+	at := f.ring.Append(ringbuf.Entry{Body: body, ID: e.ID, Commit: time.Now()})
+	id := f.ring.ID(at)
+	hasEvicted := false
+	if e.Key != "" {
+		hasEvicted = f.state.Put(topic, e.Key, &feedstate.Event{At: at, ID: id, Body: body}, e.Remove)
+	}
+	f.mu.Unlock()
+	if hasEvicted {
+		f.warnings.warnOfEviction()
+	}
+	return id, nil
 }
 
 // topicField begins the body of an event that has a topic.

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
+	"freshet/origin/internal/feedstate"
 	"freshet/origin/sse"
 	"freshet/ringbuf"
 )
@@ -45,11 +47,28 @@ func (f *Feed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	default:
 	}
+	if r.Method == http.MethodGet && !canFlush(w) {
+		const problem = "a Feed cannot stream, because middleware hides Flush; give its ResponseWriter an Unwrap method"
+		f.warnings.noFlush.Do(func() { slog.Error("freshet: "+problem, "writer", fmt.Sprintf("%T", w)) })
+		http.Error(w, problem, http.StatusInternalServerError)
+		return
+	}
 	s.header()
 	if r.Method == http.MethodHead {
 		return
 	}
 	s.serve(r)
+}
+
+// canFlush reports whether an http.ResponseController can flush w. Trying it would send the header.
+func canFlush(w http.ResponseWriter) bool {
+	switch w := w.(type) {
+	case http.Flusher, interface{ FlushError() error }:
+		return true
+	case interface{ Unwrap() http.ResponseWriter }:
+		return canFlush(w.Unwrap())
+	}
+	return false
 }
 
 // A feedStream is one client's stream. It belongs to the goroutine of the request.
@@ -65,6 +84,9 @@ type feedStream struct {
 	missed  ringbuf.GapReason // the reason of the gap after that id; "" = no gap
 	more    feedWaker
 	buf     []byte
+
+	wantsState bool               // it has from=state
+	backlog    []*feedstate.Event // to send before the events at the cursor
 }
 
 type feedWaker chan struct{}
@@ -92,6 +114,7 @@ func (f *Feed) newStream(w http.ResponseWriter, r *http.Request) (*feedStream, e
 		}
 		s.lead = []byte(topicField + s.topic + "\n")
 	}
+	s.wantsState = query.Get("from") == "state"
 	f.ring.Expire(time.Now())
 	for _, id := range []string{r.Header.Get("Last-Event-ID"), query.Get("last_event_id"), query.Get("lastEventId")} {
 		if s.resume = id; id != "" {
@@ -119,7 +142,7 @@ func (f *Feed) newStream(w http.ResponseWriter, r *http.Request) (*feedStream, e
 // from returns where a stream without an id begins.
 func (s *feedStream) from(text string) (ringbuf.Cursor, error) {
 	switch {
-	case text == "" || text == "live":
+	case text == "" || text == "live" || text == "state":
 		return s.ring.Latest(), nil
 	case text == "oldest":
 		return s.ring.Oldest(), nil
@@ -132,7 +155,7 @@ func (s *feedStream) from(text string) (ringbuf.Cursor, error) {
 			return s.ring.Since(t), nil
 		}
 	}
-	return ringbuf.Cursor{}, fmt.Errorf("from is %q; it can be live, oldest, -N (the last N), or a time as 2006-01-02T15:04:05Z", text)
+	return ringbuf.Cursor{}, fmt.Errorf("from is %q; it can be live, state, oldest, -N (the last N), or a time as 2006-01-02T15:04:05Z", text)
 }
 
 // last returns the place before the newest n events of the stream.
@@ -243,12 +266,16 @@ func (s *feedStream) serve(r *http.Request) {
 func (s *feedStream) open() {
 	id := s.resume
 	if id == "" {
-		id = s.ring.Before(s.cursor).String()
+		id = s.resumeID()
 	}
 	s.buf = sse.AppendRetry(s.buf, s.retry())
 	s.event(sse.Event{Type: sse.TypeOpen, ID: id})
 	if s.missed != "" {
 		s.gap(s.missed)
+	}
+	continues := s.resume != "" && s.missed == ""
+	if s.wantsState && !continues {
+		s.loadState()
 	}
 }
 
@@ -257,7 +284,7 @@ func (s *feedStream) gap(reason ringbuf.GapReason) {
 	before := s.ring.Before(s.cursor)
 	next := ringbuf.Position{Epoch: before.Epoch, Seq: before.Seq + 1}
 	gap := ringbuf.Gap{Topic: s.topic, LastEventID: s.resume, OldestID: s.ring.ID(next), Reason: reason}
-	s.event(sse.Event{Type: sse.TypeGap, Data: gap.JSON(), ID: before.String()})
+	s.event(sse.Event{Type: sse.TypeGap, Data: gap.JSON(), ID: s.resumeID()})
 }
 
 // event adds a control event. Its fields are valid.
@@ -273,7 +300,16 @@ func (s *feedStream) event(e sse.Event) {
 func (s *feedStream) advance() (bool, error) {
 	over := false
 	for len(s.buf) < feedChunk && !over {
+		if len(s.backlog) > 0 {
+			over = s.addFromBacklog()
+			continue
+		}
 		e, lost, ok := s.ring.Step(&s.cursor)
+		if lost > 0 && s.wantsState {
+			s.gap(ringbuf.GapLapped)
+			s.loadState()
+			break
+		}
 		if lost > 0 { // the client is too slow, and continues live
 			s.cursor = s.ring.Latest()
 			s.gap(ringbuf.GapLapped)

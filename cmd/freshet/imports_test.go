@@ -31,6 +31,7 @@ var mayImport = map[string][]string{
 	"freshet/relay/h2":                   {"golang.org/x/net/http2/...", "golang.org/x/net/http/httpguts"},
 	"freshet/origin":                     {"freshet/origin/internal/...", "freshet/origin/mergepatch", "freshet/ringbuf", "freshet/origin/batch", "freshet/origin/sse", "golang.org/x/net/...", "golang.org/x/time/rate", "github.com/prometheus/...", "github.com/klauspost/compress/..."},
 	"freshet/origin/internal":            {"freshet/origin/internal/steady", "freshet/origin/sse", "golang.org/x/text/..."},
+	"freshet/origin/internal/feedstate":  {"freshet/ringbuf"},
 	"freshet/origin/nats":                {"freshet/origin", "freshet/origin/sse", "github.com/nats-io/..."},
 	"freshet/origin/batch":               {"freshet/origin/sse", "github.com/go-json-experiment/json/jsontext"},
 	"freshet/origin/mergepatch":          {"github.com/go-json-experiment/json/jsontext"},
