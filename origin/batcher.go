@@ -26,7 +26,8 @@ type Batcher struct {
 	// Interval is the shortest time between two batches that are not full. 0 = 10 ms.
 	Interval time.Duration
 	// Refused is called for each item that the relay refuses; Number counts the items that Send has
-	// accepted, from 1. It must not wait for the Batcher. nil = Flush returns the first refusal.
+	// accepted, from 1. It must not wait for the Batcher. nil = Flush returns the first refusal,
+	// and at most one a second is logged.
 	Refused func(*PublishError)
 
 	// static after construction
@@ -34,6 +35,8 @@ type Batcher struct {
 	ctx       context.Context
 	cancel    context.CancelCauseFunc
 	sender    sync.WaitGroup
+
+	loggedAt time.Time // of the last refusal; owned by the sender
 
 	mu      sync.Mutex // guards all below
 	queue   itemQueue

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -34,6 +35,9 @@ func (b *Batcher) run() {
 		}
 		next := time.Now().Add(cmp.Or(b.Interval, 10*time.Millisecond))
 		committed, err := b.deliver(items)
+		if err != nil && b.ctx.Err() == nil {
+			slog.Error("freshet: a Batcher was refused, and has stopped", "error", err)
+		}
 		b.settle(len(items), committed, err)
 		if !full {
 			_ = sleep(b.ctx, time.Until(next)) // after Close, the next batch fails
@@ -78,19 +82,14 @@ func (b *Batcher) deliver(items []queuedItem) (committed int, _ error) {
 	key := rand.Text()
 	for len(items) > 0 {
 		var response batchResponse
-		err := b.publisher.try(b.ctx, "", func(ctx context.Context, base string) error {
+		err := b.publisher.try(b.ctx, func(ctx context.Context, base string) error {
 			response = batchResponse{}
 			failure := b.post(ctx, base, key, items, &response)
 			if failure == nil {
 				return nil
 			}
-			if !failure.final() {
-				b.mu.Lock()
-				b.lastErr = failure
-				b.mu.Unlock()
-			}
 			return failure
-		})
+		}, b.noteRetry)
 		failure, failed := errors.AsType[*PublishError](err)
 		switch {
 		case !failed:
@@ -120,6 +119,12 @@ func (b *Batcher) deliver(items []queuedItem) (committed int, _ error) {
 	return 0, nil
 }
 
+func (b *Batcher) noteRetry(failure *PublishError) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lastErr = failure
+}
+
 // reportFailed reports the items that failed during the commit, and returns their number.
 func (b *Batcher) reportFailed(items []queuedItem, response *batchResponse) (n int) {
 	last := 0
@@ -138,6 +143,10 @@ func (b *Batcher) report(it queuedItem, refusal *PublishError) {
 		b.Refused(refusal)
 		return
 	}
+	if time.Since(b.loggedAt) >= time.Second {
+		b.loggedAt = time.Now()
+		slog.Error("freshet: an event was refused", "error", refusal.Error())
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.refusal == nil {
@@ -148,12 +157,32 @@ func (b *Batcher) report(it queuedItem, refusal *PublishError) {
 // A batchResponse has what a Batcher needs of a receipt or a problem.
 type batchResponse struct {
 	problem
-	Item   int
-	Topic  string
-	Failed []struct {
+	HasResults namesTopics `json:"results"`
+	Item       int
+	Topic      string
+	Failed     []struct {
 		Item, Status int
 		Topic        string
 	}
+}
+
+// namesTopics recognizes a receipt's results, without the cost of decoding them.
+type namesTopics bool
+
+func (n *namesTopics) UnmarshalJSON(results []byte) error {
+	*n = namesTopics(bytes.Contains(results, []byte(`"topic"`)))
+	return nil
+}
+
+// urlFault says why a 2xx is not the receipt of a batch; "" = it is one.
+func (r *batchResponse) urlFault(status int) string {
+	switch {
+	case bool(r.HasResults):
+		return ""
+	case r.Topic == "events": // the relay took the batch for one event
+		return wrongSuffix
+	}
+	return notARelay(status)
 }
 
 // post makes one attempt.
@@ -182,20 +211,36 @@ func (b *Batcher) post(ctx context.Context, base, key string, items []queuedItem
 		response.Status = resp.StatusCode
 		return answerError("", resp)
 	}
-	switch err := json.NewDecoder(io.LimitReader(resp.Body, maxBatchResponse)).Decode(response); {
-	case err != nil:
-		return unavailable("", fmt.Errorf("response of %s: %w", req.URL.Host, err))
-	case ok && (snapshot || response.Count >= uint64(len(items))):
-		return nil
-	case snapshot && response.Item == 0 && (response.Field == "snapshot" || response.Field == "topic"):
-		return unavailable("", fmt.Errorf("%s does not take snapshots; is it an older relay?", req.URL.Host))
-	case ok, response.Field == "topic" && response.Item == 0:
-		return unavailable("", fmt.Errorf("%s does not take batches; is it an older relay?", req.URL.Host))
+	host := req.URL.Host
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxBatchResponse)).Decode(response); err != nil {
+		return decodeError("", host, resp.StatusCode, err)
 	}
+	if ok {
+		fault := response.urlFault(resp.StatusCode)
+		if !snapshot && response.Count < uint64(len(items)) {
+			return unavailable("", fmt.Errorf("%s: %s", host, cmp.Or(fault, notARelay(resp.StatusCode))))
+		}
+		if fault != "" {
+			b.publisher.warnOfURL(req, fault)
+		}
+		return nil
+	}
+	refusesFormat := response.Field == "topic" || snapshot && response.Field == "snapshot"
+	switch {
+	case !refusesFormat || response.Item != 0:
+	case b.publisher.suspectsSuffix(base):
+		return unavailable("", fmt.Errorf("%s: %s", host, wrongSuffix))
+	case snapshot:
+		return unavailable("", fmt.Errorf("%s does not take snapshots; is it an older relay?", host))
+	default:
+		return unavailable("", fmt.Errorf("%s does not take batches; is it an older relay?", host))
+	}
+	response.Detail = b.publisher.redact(response.Detail)
 	if response.Status = resp.StatusCode; !snapshot { // the caller's numbers are not those within the batch
 		response.Detail = strings.TrimPrefix(response.Detail, fmt.Sprintf("item %d: ", response.Item))
 	}
 	failure := response.error(response.Topic)
+	failure.isPartial = failure.final() && response.Count > 0
 	failure.after = retryAfter(resp.Header)
 	return failure
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // Why an event was not published, for errors.Is. Only after ErrUnavailable does it
@@ -35,6 +36,9 @@ type PublishError struct {
 
 	kind  error
 	after time.Duration // how long the relay asks to wait before the next attempt
+
+	isForeign404 bool // the response is a 404, and no relay's
+	isPartial    bool // the rest of the batch is committed
 }
 
 func (e *PublishError) Error() string {
@@ -55,6 +59,19 @@ func (e *PublishError) Error() string {
 	}
 	if e.Err != nil {
 		b.WriteString(": " + e.Err.Error())
+	}
+	return escapeControls(b.String())
+}
+
+// escapeControls keeps a server's or a user's text from forging log lines or acting on a terminal.
+func escapeControls(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
+			fmt.Fprintf(&b, `\u%04x`, r)
+		} else {
+			b.WriteRune(r)
+		}
 	}
 	return b.String()
 }
@@ -87,10 +104,16 @@ type problem struct {
 	Limit  string `json:"limit"`
 	Max    int64  `json:"max"`
 	Count  uint64 `json:"count"`
+
+	// Gateways use RFC 9457 too, but unlike the relay they give one of these.
+	Type     any `json:"type"`
+	Instance any `json:"instance"`
 }
 
 func (p *problem) error(topic string) *PublishError {
 	e := &PublishError{Topic: topic, Status: p.Status, Detail: p.Detail, Field: p.Field, Limit: p.Limit, Max: p.Max, kind: kindOf(p.Status)}
+	isRelays := p.Detail != "" && p.Type == nil && p.Instance == nil
+	e.isForeign404 = p.Status == http.StatusNotFound && !isRelays
 	if e.Detail == "" {
 		e.Detail = p.Title
 	}
@@ -108,9 +131,22 @@ func answerError(topic string, resp *http.Response) *PublishError {
 	if to, err := resp.Location(); err == nil && resp.StatusCode/100 == 3 {
 		p.Detail = fmt.Sprintf("redirected to %s://%s%s; use the relay's URL there", to.Scheme, to.Host, to.Path)
 	}
+	if resp.StatusCode/100 == 2 {
+		p.Detail = notARelay(resp.StatusCode)
+	}
 	e := p.error(topic)
 	e.after = retryAfter(resp.Header)
 	return e
+}
+
+// decodeError returns the error for a response whose JSON could not be read.
+func decodeError(topic, host string, status int, err error) *PublishError {
+	_, isSyntax := errors.AsType[*json.SyntaxError](err)
+	_, isType := errors.AsType[*json.UnmarshalTypeError](err)
+	if isSyntax || isType || err == io.EOF {
+		return unavailable(topic, fmt.Errorf("%s: %s (%w)", host, notARelay(status), err))
+	}
+	return unavailable(topic, fmt.Errorf("response of %s: %w", host, err))
 }
 
 func kindOf(status int) error {

@@ -2,6 +2,7 @@ package origin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -26,11 +27,14 @@ type Event = sse.Event
 
 // A Publisher posts events to relays. Set the fields before the first use, and do not change them after. Its methods
 // can be called from any goroutine.
+//
+// It logs to slog's default logger: when events have waited for 12 s, then once a minute, and when that is over; when
+// a Batcher or a Stream is refused; and once if a successful response shows that the URL is wrong.
 type Publisher struct {
 	// Relays are the base URLs of relays of one cluster, such as "https://relay.example". The Publisher uses one until
 	// it fails, then the next.
 	Relays []string
-	// Token is sent as a bearer token. "" = none.
+	// Token is sent as a bearer token, without white space around it. "" = none.
 	Token string
 	// TLS is for relays with a private certificate authority, or which ask for a client certificate. nil = the system's
 	// authorities, no certificate.
@@ -50,8 +54,11 @@ type Publisher struct {
 	once    sync.Once
 	err     error // set if a field above is invalid
 	relays  []string
+	token   string
 	client  *http.Client
 	current atomic.Uint32 // index of the relay in use, modulo their number
+
+	diagnosis diagnosis
 }
 
 // Publish publishes one event, and returns its id when the event is committed. If e has no id, the relay chooses one.
@@ -75,11 +82,11 @@ func (p *Publisher) Publish(ctx context.Context, topic string, e Event) (id stri
 		// The relay remembers the key for longer than all retries take. If there is an id, it remembers that.
 		header.Set("Idempotency-Key", rand.Text())
 	}
-	var receipt struct{ ID string }
-	err = p.try(ctx, topic, func(ctx context.Context, base string) error {
-		return p.post(ctx, topic, eventURL(base, topic, query), header, e.Data, &receipt)
-	})
-	return receipt.ID, err
+	err = p.try(ctx, func(ctx context.Context, base string) (err error) {
+		id, err = p.post(ctx, topic, eventURL(base, topic, query), header, e.Data)
+		return err
+	}, nil)
+	return id, err
 }
 
 // End ends the topic. Its subscribers get freshet.end, and nobody can publish to it for an hour. Errors are
@@ -88,7 +95,8 @@ func (p *Publisher) End(ctx context.Context, topic string) error {
 	if err := p.check(topic, Event{}); err != nil {
 		return err
 	}
-	return p.try(ctx, topic, func(ctx context.Context, base string) error {
+	return p.try(ctx, func(ctx context.Context, base string) error {
+		p.probeSuffix(ctx, base)
 		req, err := p.request(ctx, http.MethodDelete, eventURL(base, topic, nil), nil)
 		if err != nil {
 			return invalid(topic, err)
@@ -101,30 +109,43 @@ func (p *Publisher) End(ctx context.Context, topic string) error {
 		if resp.StatusCode/100 != 2 {
 			return answerError(topic, resp)
 		}
+		if resp.StatusCode != http.StatusNoContent {
+			p.warnOfURL(req, notARelay(resp.StatusCode))
+		}
 		return nil
-	})
+	}, nil)
 }
 
-func (p *Publisher) post(ctx context.Context, topic, url string, header http.Header, data []byte, receipt any) error {
+func (p *Publisher) post(ctx context.Context, topic, url string, header http.Header, data []byte) (id string, err error) {
 	req, err := p.request(ctx, http.MethodPost, url, bytes.NewReader(data))
 	if err != nil {
-		return invalid(topic, err)
+		return "", invalid(topic, err)
 	}
 	for name, values := range header {
 		req.Header[name] = values
 	}
 	resp, err := p.client.Do(req)
 	if err != nil {
-		return unavailable(topic, reason(err))
+		return "", unavailable(topic, reason(err))
 	}
 	defer discard(resp.Body)
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusCreated {
-		return answerError(topic, resp)
+		return "", answerError(topic, resp)
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(receipt); err != nil {
-		return unavailable(topic, fmt.Errorf("answer of %s: %w", req.URL.Host, err))
+	var receipt struct {
+		ID    string
+		Topic any // of any type at another server
 	}
-	return nil
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&receipt); err != nil {
+		return "", decodeError(topic, req.URL.Host, resp.StatusCode, err)
+	}
+	switch {
+	case receipt.ID == "" || receipt.Topic == nil:
+		p.warnOfURL(req, notARelay(resp.StatusCode))
+	case receipt.Topic == "events/"+topic:
+		p.warnOfURL(req, wrongSuffix)
+	}
+	return receipt.ID, nil
 }
 
 // maxAnswer is how many bytes of a relay's answer are read.
@@ -137,16 +158,36 @@ func discard(body io.ReadCloser) {
 }
 
 // try makes attempts until one succeeds, one has a final error, or ctx ends.
-func (p *Publisher) try(ctx context.Context, topic string, attempt func(ctx context.Context, base string) error) error {
+// If set, retrying is called with each failure that is not final.
+func (p *Publisher) try(ctx context.Context, attempt func(ctx context.Context, base string) error, retrying func(*PublishError)) error {
+	var last atomic.Pointer[PublishError]
+	pending := p.diagnosis.outage.Begin(func() string {
+		return p.redact(cmp.Or(last.Load(), unavailable("", errSlow)).Error())
+	})
+	isCommitted := false
+	defer func() { pending.End(isCommitted) }()
+
+	var grace notFoundGrace
 	wait := p.newBackoff()
 	for tried := 1; ; tried++ {
 		current := p.current.Load()
 		one, cancel := context.WithTimeoutCause(ctx, p.AttemptTimeout, errSlow)
 		err := attempt(one, p.base(current))
 		cancel()
-		var failure *PublishError
-		if !errors.As(err, &failure) || failure.final() {
+		failure, hasFailed := errors.AsType[*PublishError](err)
+		isCommitted = !hasFailed || failure.isPartial
+		if isCommitted {
+			p.diagnosis.hasWorked.Store(true)
 			return err
+		}
+		p.explain(failure, p.base(current))
+		maxDelay := grace.apply(p, failure)
+		if failure.final() {
+			return err
+		}
+		last.Store(failure)
+		if retrying != nil {
+			retrying(failure)
 		}
 		if ctx.Err() != nil {
 			return failure.with(context.Cause(ctx))
@@ -156,7 +197,7 @@ func (p *Publisher) try(ctx context.Context, topic string, attempt func(ctx cont
 		if tried%len(p.relays) == 0 {
 			delay = max(delay, wait.Next(mathrand.Int64N))
 		}
-		if err := sleep(ctx, min(delay, p.MaxRetry)); err != nil {
+		if err := sleep(ctx, min(delay, maxDelay)); err != nil {
 			return failure.with(err)
 		}
 	}
@@ -207,8 +248,8 @@ func (p *Publisher) request(ctx context.Context, method, url string, body io.Rea
 	}
 	req.Header.Set("User-Agent", "freshet")
 	req.Header.Set("Accept", "application/json")
-	if p.Token != "" {
-		req.Header.Set("Authorization", "Bearer "+p.Token)
+	if p.token != "" {
+		req.Header.Set("Authorization", "Bearer "+p.token)
 	}
 	return req, nil
 }
@@ -253,6 +294,7 @@ func (p *Publisher) setUp() {
 		}
 		p.relays = append(p.relays, strings.TrimRight(relay, "/"))
 	}
+	p.token = strings.TrimSpace(p.Token)
 	def(&p.AttemptTimeout, 10*time.Second)
 	def(&p.Retry, 100*time.Millisecond)
 	def(&p.MaxRetry, 5*time.Second)

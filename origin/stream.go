@@ -1,13 +1,17 @@
 package origin
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"io"
+	"log/slog"
 	mathrand "math/rand/v2"
 	"sync"
 	"time"
+
+	"freshet/origin/internal/outage"
 )
 
 // A Stream publishes many events to one topic over one request that stays open. It acknowledges each event when it is
@@ -33,6 +37,8 @@ type Stream struct {
 	closed    chan struct{} // closed by Close
 	done      chan struct{} // closed when run has returned
 
+	grace notFoundGrace // owned by run
+
 	// mu guards all below. Do not block while holding it.
 	mu       sync.Mutex
 	started  bool
@@ -40,6 +46,7 @@ type Stream struct {
 	window   window
 	body     *streamBody   // of the current connection
 	waiting  time.Time     // since when the relay owes an acknowledgement
+	pending  *outage.Wait  // for the next acknowledgement, across connections; nil = no event waits
 	progress chan struct{} // closed and replaced when there is room, or an error
 	lastErr  error         // of the last connection
 	err      error         // why the stream has ended
@@ -102,6 +109,7 @@ func (s *Stream) offer(event []byte) (number uint64, wait <-chan struct{}, err e
 		return 0, s.progress, nil
 	}
 	number = s.window.add(event)
+	s.beginWait()
 	s.wake()
 	return number, nil, nil
 }
@@ -174,6 +182,29 @@ func (s *Stream) timeoutError(ctx context.Context) error {
 	return unavailable(s.topic, s.lastErr).with(context.Cause(ctx))
 }
 
+// beginWait starts the time until a warning, if events wait. The caller holds mu.
+func (s *Stream) beginWait() {
+	if s.pending != nil || len(s.window.events) == 0 {
+		return
+	}
+	s.pending = s.publisher.diagnosis.outage.Begin(func() string {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.publisher.redact(cmp.Or(s.lastErr, errSlow).Error())
+	})
+}
+
+// reportEnd is called when the stream has ended. Its user may not call it again for a long time.
+func (s *Stream) reportEnd() {
+	s.mu.Lock()
+	pending, err := s.pending, s.err
+	s.mu.Unlock()
+	pending.End(false)
+	if err != nil && s.ctx.Err() == nil {
+		slog.Error("freshet: a Stream was refused, and has stopped", "error", err)
+	}
+}
+
 // wake tells the current connection that there are events. The caller holds mu.
 func (s *Stream) wake() {
 	if s.body != nil {
@@ -194,21 +225,24 @@ func (s *Stream) advance() {
 func (s *Stream) run() {
 	defer close(s.done)
 	defer s.cancel(nil)
+	defer s.reportEnd()
 	p := s.publisher
 	wait := p.newBackoff()
 	for tried := 1; ; tried++ {
 		current := p.current.Load()
 		acked := s.Acked()
 		err := s.connect(p.base(current))
+		var delay time.Duration
+		maxDelay := p.MaxRetry
+		if failure, ok := errors.AsType[*PublishError](err); ok {
+			p.explain(failure, p.base(current))
+			maxDelay = s.grace.apply(p, failure)
+			delay = failure.after
+		}
 		if s.ended(err) {
 			return
 		}
 		p.failover(current)
-		var delay time.Duration
-		var failure *PublishError
-		if errors.As(err, &failure) {
-			delay = failure.after
-		}
 		if s.Acked() > acked {
 			wait.Succeeded()
 			tried = len(p.relays)
@@ -216,7 +250,7 @@ func (s *Stream) run() {
 		if tried%len(p.relays) == 0 {
 			delay = max(delay, wait.Next(mathrand.Int64N))
 		}
-		timer := time.NewTimer(min(delay, p.MaxRetry))
+		timer := time.NewTimer(min(delay, maxDelay))
 		select {
 		case <-timer.C:
 		case <-s.ctx.Done():
@@ -224,7 +258,7 @@ func (s *Stream) run() {
 			if s.ended(err) {
 				return
 			}
-			_ = sleep(s.ctx, min(delay, p.MaxRetry))
+			_ = sleep(s.ctx, min(delay, maxDelay))
 		}
 		timer.Stop()
 	}
@@ -261,11 +295,16 @@ func (s *Stream) acknowledged(count uint64, id string) error {
 	before := s.window.acked
 	err := s.window.ack(count)
 	more := s.window.acked > before
+	var settled *outage.Wait
 	if more {
+		settled = s.pending
+		s.pending, s.lastErr = nil, nil
+		s.beginWait()
 		s.waiting = time.Now()
 		s.advance()
 	}
 	s.mu.Unlock()
+	settled.End(true)
 	if more && s.Acknowledged != nil {
 		s.Acknowledged(count, id)
 	}

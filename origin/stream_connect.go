@@ -53,6 +53,7 @@ func (s *Stream) connect(base string) error {
 	// Limit the wait for the answer here, and that for acknowledgements in watch.
 	answering := time.AfterFunc(s.publisher.AttemptTimeout, func() { cancel(errSlow) })
 	defer answering.Stop()
+	s.publisher.probeSuffix(ctx, base)
 	resp, err := s.publisher.client.Do(req)
 	if err != nil {
 		return unavailable(s.topic, cutBy(ctx, reason(err)))
@@ -63,8 +64,11 @@ func (s *Stream) connect(base string) error {
 		return answerError(s.topic, resp)
 	}
 	if media, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); media != ackMedia {
-		return &PublishError{Topic: s.topic, kind: ErrRefused, Detail: fmt.Sprintf("the relay answered a stream with content type %q, not with acknowledgements", media)}
+		detail := fmt.Sprintf("%s (it came with content type %q, not with acknowledgements)", notARelay(resp.StatusCode), media)
+		return &PublishError{Topic: s.topic, kind: ErrRefused, Detail: detail}
 	}
+	s.publisher.diagnosis.hasWorked.Store(true)
+	s.grace = notFoundGrace{}
 	defer s.watch(cancel).Stop()
 	err = s.readAcks(resp.Body)
 	var failure *PublishError

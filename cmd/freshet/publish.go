@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"log/slog"
 	"strconv"
 	"time"
 
@@ -119,7 +120,12 @@ func (p *publication) publisher(t *cli.Terminal) (*origin.Publisher, error) {
 		return nil, err
 	}
 	client, err := p.relay.Client()
-	return &origin.Publisher{Relays: relays, Client: client, Token: p.relay.Token(t)}, err
+	if err != nil {
+		return nil, err
+	}
+	client.Transport = receiptCheck{client.Transport}
+	slog.SetDefault(slog.New(publishLog{t}))
+	return &origin.Publisher{Relays: relays, Client: client, Token: p.relay.Token(t)}, nil
 }
 
 // An itemSink is an origin.Batcher or a topicStream.
@@ -168,6 +174,7 @@ func (p *publication) pump(ctx context.Context, t *cli.Terminal, from publishInp
 			}
 		case <-ticker.C:
 			shown.draw(stream.Acked())
+			failed = refusalOf(stream)
 		case <-ctx.Done():
 			failed = context.Cause(ctx)
 		}
@@ -179,6 +186,16 @@ func (p *publication) pump(ctx context.Context, t *cli.Terminal, from publishInp
 		return err
 	}
 	return fmt.Errorf("%w (%d events were committed)", failed, stream.Acked())
+}
+
+// refusalOf returns the refusal that has stopped the stream, if any, without waiting.
+func refusalOf(stream itemSink) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	if err := stream.Flush(ctx); !errors.Is(err, origin.ErrUnavailable) {
+		return err
+	}
+	return nil
 }
 
 // send puts one event into the stream. It waits for room there, for patience at most.

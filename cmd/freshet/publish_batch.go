@@ -8,6 +8,9 @@ import (
 	"iter"
 	"os"
 	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"freshet/cmd/freshet/cli"
 	"freshet/origin"
@@ -47,20 +50,18 @@ func (p *publication) runBatch(ctx context.Context, t *cli.Terminal, args []stri
 		}
 		return err
 	}
-	const listed = 10
-	var refusals string
+	listing := rate.Sometimes{First: 10, Interval: time.Second}
 	refused := 0
 	batcher := publisher.Batcher()
 	batcher.Refused = func(e *origin.PublishError) {
-		if refused++; refused <= listed {
-			refusals += e.Error() + "\n"
-		}
+		refused++
+		listing.Do(func() { sayAboveProgress(t, e.Error()) })
 	}
 	switch err := p.pump(ctx, t, in, batcher); {
 	case err != nil:
-		return fmt.Errorf("%s%w", refusals, err)
+		return err
 	case refused > 0:
-		return fmt.Errorf("%s%d refused, %d committed", refusals, refused, batcher.Acked())
+		return fmt.Errorf("%d refused, %d committed", refused, batcher.Acked())
 	}
 	fmt.Fprintln(t.Stdout, batcher.Acked(), "committed")
 	return nil

@@ -65,7 +65,9 @@ func BaseURL(text string) (string, error) {
 }
 
 // Token returns the token to send; "" = none.
-func (r *Relay) Token(t *Terminal) string { return cmp.Or(r.token, t.Variable("FRESHET_TOKEN")) }
+func (r *Relay) Token(t *Terminal) string {
+	return strings.TrimSpace(cmp.Or(r.token, t.Variable("FRESHET_TOKEN")))
+}
 
 // Client returns an HTTP client that trusts what the flags say.
 func (r *Relay) Client() (*http.Client, error) {
