@@ -23,7 +23,7 @@ export interface Result {
 export interface PublisherOptions {
   /** Base URLs of relays of one cluster. Default: FRESHET_URL, else http://127.0.0.1:8080. */
   relays?: string | string[];
-  /** Default: FRESHET_TOKEN. */
+  /** White space around it is dropped. Default: FRESHET_TOKEN. */
   token?: string;
   /** Bytes of uncommitted items beyond which `publish` rejects. Default: 16 MiB. */
   buffer?: number;
@@ -31,7 +31,7 @@ export interface PublisherOptions {
   interval?: number;
   /** Limit of one attempt, in ms. Default: 10,000. */
   timeout?: number;
-  /** How long a batch is retried, in ms. Relays deduplicate for two minutes. Default: 90,000. */
+  /** How long a batch is retried, in ms, or Infinity. Relays deduplicate for two minutes. Default: 90,000. */
   retryFor?: number;
   /** Called for each item that fails. Default: log to the console, at most once a second. */
   onError?: (error: PublishError) => void;

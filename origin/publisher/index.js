@@ -23,18 +23,26 @@
  * @property {Result[]} [results]
  * @property {{item: number, topic: string, status: number}[]} [failed]
  * @property {number} [retryAfter] in ms
+ * @property {boolean} [isForeign404] a 404 that is not the relay's own
  */
 
 // Well within the relay's limits, and within the 1 MiB that many proxies allow.
 const BATCH_EVENTS = 5000;
 const BATCH_BYTES = 512 << 10;
 
+// In ms.
+const WARN_AFTER = 12_000; // leaves time to fail over after an attempt's default timeout
+const WARN_EVERY = 60_000;
+const NOT_FOUND_RETRY = 90_000; // some proxies respond 404 while a relay restarts
+
+const WRONG_SUFFIX = "the URL ends in /events, which the publisher adds itself";
+
 export class PublishError extends Error {
   name = "PublishError";
 
   /** @param {string} message @param {number} status @param {string} topic */
   constructor(message, status, topic) {
-    super(`publish to ${topic}: ${message}`);
+    super(escapeControls(`publish to ${topic}: ${message}`));
     this.status = status;
     this.topic = topic;
   }
@@ -44,6 +52,9 @@ export class PublishError extends Error {
 export function createPublisher(options = {}) {
   const { buffer = 16 << 20, interval = 10, onError = throttledLog() } = options;
   const post = createTransport(options);
+  if ("relay" in options && options.relay && !options.relays) {
+    warn('createPublisher ignores the option "relay", and uses its default URL; write "relays"');
+  }
   /** @type {Queued[]} */
   const queue = [];
   /** @type {(() => void)[]} */
@@ -51,23 +62,33 @@ export function createPublisher(options = {}) {
   /** @type {PublishError | undefined} */
   let failure;
   let buffered = 0, accepted = 0, settled = 0, sending = false;
+  let nextBatchAt = 0;
 
-  async function run() {
-    while (queue.length > 0) {
-      const batch = takeBatch(queue);
-      const next = performance.now() + (queue.length > 0 ? 0 : interval);
-      await deliver(batch, post);
-      for (const { bytes } of batch) buffered -= bytes;
-      settled += batch.length;
-      for (const wake of waiting.splice(0)) wake();
-      await sleep(next - performance.now());
-    }
+  // Serverless runtimes drop a request's timers once it has responded. So no state depends on a timer:
+  // each caller that waits sets its own, and the first to fire sends the batch.
+  async function sendWhenDue() {
+    if (sending || queue.length === 0) return;
+    const settledBefore = settled;
+    await sleep(nextBatchAt - performance.now());
+    if (sending || settled !== settledBefore) return;
+
+    sending = true;
+    const batch = takeBatch(queue);
+    nextBatchAt = performance.now() + (queue.length > 0 ? 0 : interval);
+    await deliver(batch, post);
+    for (const { bytes } of batch) buffered -= bytes;
+    settled += batch.length;
     sending = false;
+    for (const wake of waiting.splice(0)) wake();
+    sendWhenDue();
   }
 
   /** @param {() => boolean} done */
   async function until(done) {
-    while (!done()) await new Promise((wake) => waiting.push(() => wake(undefined)));
+    while (!done()) {
+      sendWhenDue();
+      await new Promise((wake) => waiting.push(() => wake(undefined)));
+    }
   }
 
   /** @param {Item[]} items @param {boolean} snapshot */
@@ -84,8 +105,7 @@ export function createPublisher(options = {}) {
       queue.push({ line, bytes, topics, snapshot, resolve, reject });
       buffered += bytes;
       accepted++;
-      if (!sending) setImmediate(run);
-      sending = true;
+      if (queue.length === 1) sendWhenDue();
     });
     results.catch((error) => {
       failure ??= error;
@@ -133,6 +153,7 @@ async function deliver(batch, post) {
     const { status, results = [], topic = topics[0], detail = `status ${status}` } = await post(line, key, "?snapshot=true");
     return status === 200 || status === 201 ? resolve(results) : reject(new PublishError(detail, status, topic));
   }
+  batch = batch.filter(checkTopics);
   while (batch.length > 0) {
     const outcome = await post(batch.map(({ line }) => line).join(""), key);
     if (outcome.results) return settle(batch, outcome);
@@ -146,6 +167,41 @@ async function deliver(batch, post) {
       return false;
     });
   }
+}
+
+/**
+ * Rejects an item with an invalid topic, for which the relay would refuse the whole batch.
+ * @param {Queued} item
+ * @returns {boolean} whether to send it
+ */
+function checkTopics({ topics, reject }) {
+  for (const topic of topics.length > 0 ? topics : [""]) {
+    const fault = topicFault(topic);
+    if (fault) {
+      reject(new PublishError(`topic ${fault}`, 400, topic));
+      return false;
+    }
+  }
+  return true;
+}
+
+const PLAIN_TOPIC = /^(?!freshet\/)[\w:-]+(?:\/[\w:-]+)*$/;
+// Unassigned characters are left to the relay, whose Unicode may be newer.
+const NOT_IN_TOPICS = /[^\p{L}\p{M}\p{Nd}\p{Cn}._~:@=!^&+$|/-]/u;
+
+/** @param {unknown} topic @returns {string} why every relay refuses it; "" = no reason is known */
+function topicFault(topic) {
+  if (topic === undefined || topic === null || topic === "") return "is missing";
+  if (typeof topic === "object") return ""; // it may have toJSON
+  if (typeof topic !== "string") return "must be a string";
+  if (topic.length <= 256 && PLAIN_TOPIC.test(topic)) return "";
+  const bytes = Buffer.byteLength(topic);
+  if (bytes > 256) return `is ${bytes} bytes long, the limit is 256`;
+  if (topic.startsWith("freshet/")) return `is reserved: names that begin with "freshet/" are the relay's own`;
+  if (/(?:^|\/)\.{0,2}(?:\/|$)/.test(topic)) return 'has a segment that is empty, "." or ".."';
+  const character = NOT_IN_TOPICS.exec(topic)?.[0];
+  if (!character) return "";
+  return `has the character ${JSON.stringify(character)}; allowed are letters, digits and ._~-:@=!^&+$| in segments joined by /`;
 }
 
 /** @type {Record<number, string>} */
@@ -178,39 +234,137 @@ function createTransport({
   if (urls.length === 0 || urls.some(({ protocol }) => !/^https?:$/.test(protocol))) {
     throw new TypeError("relays must be one or more http:// or https:// URLs");
   }
-  const headers = { "Content-Type": "application/x-ndjson", ...(token && { Authorization: `Bearer ${token}` }) };
-  let current = 0;
-  return async (/** @type {string} */ body, /** @type {string} */ key, query = "") => {
+  const bearer = String(token || "").trim();
+  const headers = { "Content-Type": "application/x-ndjson", ...(bearer && { Authorization: `Bearer ${bearer}` }) };
+  const outage = new OutageLog();
+  let current = 0, hasWorked = false, hasWarnedOfURL = false;
+
+  /** @param {string} body @param {string} key @param {string} query */
+  async function retry(body, key, query) {
     const deadline = performance.now() + retryFor;
+    let notFoundDeadline = deadline;
     for (let tries = 1; ; tries++) {
-      const outcome = await attempt(new URL(query, urls[current]), {
+      const url = new URL(query, urls[current]);
+      const suspectsSuffix = !hasWorked && url.pathname.endsWith("/events/events");
+      const outcome = await attempt(url, suspectsSuffix, {
         method: "POST", body, headers: { ...headers, "Idempotency-Key": key },
         redirect: "manual", signal: AbortSignal.timeout(timeout),
       });
-      if (!isTransient(outcome.status)) return outcome;
+      outcome.detail = redact(String(outcome.detail ?? `status ${outcome.status}`), bearer);
+      const mayBeRestart = hasWorked && outcome.isForeign404;
+      if (!mayBeRestart && !isTransient(outcome.status)) return outcome;
+      outage.cause = outcome.status ? `${url.host}: ${outcome.detail}` : outcome.detail;
       current = (current + 1) % urls.length;
-      if (performance.now() >= deadline) return outcome;
+      if (mayBeRestart) notFoundDeadline = Math.min(notFoundDeadline, performance.now() + NOT_FOUND_RETRY);
+      const left = (mayBeRestart ? notFoundDeadline : deadline) - performance.now();
+      if (left <= 0) return outcome;
       if (tries % urls.length === 0) {
         const backoff = Math.random() * Math.min(100 * 2 ** (tries / urls.length), 5000);
-        await sleep(Math.min(Math.max(backoff, outcome.retryAfter || 0), deadline - performance.now()));
+        await sleep(Math.min(Math.max(backoff, outcome.retryAfter || 0), left));
       }
     }
+  }
+
+  return async (/** @type {string} */ body, /** @type {string} */ key, query = "") => {
+    outage.begin();
+    const outcome = await retry(body, key, query).finally(() => outage.end());
+    const isSuccess = outcome.status >= 200 && outcome.status < 300;
+    const hasReceipt = Boolean(outcome.results?.[0]?.topic);
+    if (isSuccess || (hasReceipt && !isTransient(outcome.status))) {
+      hasWorked = true;
+      outage.recover();
+    }
+    if (isSuccess && !hasReceipt && !hasWarnedOfURL) { // no error, since mocks of the relay respond so
+      hasWarnedOfURL = true;
+      warn(`${urls[current].host}: ${notARelay(outcome.status)}`);
+    }
+    return outcome;
   };
 }
 
-/** @param {URL} url @param {RequestInit} request @returns {Promise<Outcome>} */
-async function attempt(url, request) {
+/** @param {URL} url @param {boolean} suspectsSuffix @param {RequestInit} request @returns {Promise<Outcome>} */
+async function attempt(url, suspectsSuffix, request) {
+  const unavailable = (/** @type {unknown} */ cause) => ({ status: 0, detail: `${url.host}: ${cause}` });
+  let response, text;
   try {
-    const response = await fetch(url, request);
-    const text = await response.text();
-    const body = response.headers.get("Content-Type")?.includes("json") ? JSON.parse(text) : {};
-    if (response.ok ? !Array.isArray(body.results) : ["topic", "snapshot"].includes(body.field) && !body.item) {
-      return { status: 0, detail: `${url.host} does not take ${url.search ? "snapshots" : "batches"}; is it an older relay?` };
-    }
-    return { ...body, status: response.status, retryAfter: 1000 * Number(response.headers.get("Retry-After")) };
+    response = await fetch(url, request);
+    text = await response.text();
   } catch (error) {
-    return { status: 0, detail: `${url.host}: ${(error instanceof Error && error.cause) || error}` };
+    const cause = (error instanceof Error && error.cause) || error;
+    return unavailable(cause instanceof AggregateError ? cause.errors.join(", ") : cause);
   }
+  const { status, ok, headers } = response;
+  const media = headers.get("Content-Type") ?? "";
+  const body = media.includes("json") ? parseOrNull(text) : {};
+  if (body === null) return unavailable(notARelay(status));
+  if (ok && !Array.isArray(body.results)) return unavailable(body.topic === "events" ? WRONG_SUFFIX : notARelay(status));
+  if (!ok && ["topic", "snapshot"].includes(body.field) && !body.item) {
+    if (suspectsSuffix) return unavailable(WRONG_SUFFIX);
+    return { status: 0, detail: `${url.host} does not take ${url.search ? "snapshots" : "batches"}; is it an older relay?` };
+  }
+  const outcome = { detail: `status ${status}`, ...body, status, retryAfter: 1000 * Number(headers.get("Retry-After")) };
+  // Gateways use RFC 9457 too, but unlike the relay they give a type or an instance.
+  const isRelays = media.startsWith("application/problem+json") && body.detail && !body.type && !body.instance;
+  outcome.isForeign404 = status === 404 && !isRelays;
+  if (suspectsSuffix && [403, 404].includes(status) && !outcome.item) outcome.detail += `; ${WRONG_SUFFIX}`;
+  return outcome;
+}
+
+/** @param {string} text */
+function parseOrNull(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return null;
+  }
+}
+
+/** @param {number} status */
+const notARelay = (status) => `the response with status ${status} is not a freshet relay's; check the URL`;
+
+/** Warns while a batch does not get through, and says when one does again. */
+class OutageLog {
+  cause = "";
+  #warnedAt = -Infinity;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer;
+
+  begin() {
+    const began = performance.now();
+    const report = () => {
+      this.#warnedAt = performance.now();
+      this.#timer = setTimeout(report, WARN_EVERY);
+      warn(`events are not getting through for ${Math.round((this.#warnedAt - began) / 1000)} s: ${this.cause}`);
+    };
+    this.cause = "no answer in time";
+    this.#timer = setTimeout(report, Math.max(WARN_AFTER, this.#warnedAt + WARN_EVERY - began));
+  }
+
+  end() {
+    clearTimeout(this.#timer);
+  }
+
+  recover() {
+    if (this.#warnedAt > -Infinity) warn("events are getting through again");
+    this.#warnedAt = -Infinity;
+  }
+}
+
+/** @param {string} message */
+const warn = (message) => console.warn(`freshet: ${escapeControls(message)}`);
+
+/** @param {string} text */
+function escapeControls(text) {
+  return text.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
+/**
+ * Removes the token from the text of a server or of fetch. A short one could be part of any word.
+ * @param {string} text @param {string} token
+ */
+function redact(text, token) {
+  if (!token) return text;
+  return token.length < 8 ? text.replaceAll(`Bearer ${token}`, "Bearer [token]") : text.replaceAll(token, "[token]");
 }
 
 /** @param {number} status */

@@ -24,6 +24,7 @@ export function createResumableStreamContext({
   producerTimeout = 60_000,
 } = {}) {
   if (!(producerTimeout >= 1000 && producerTimeout <= 3_600_000)) throw new RangeError(`producerTimeout is ${producerTimeout}; it may be 1000 to 3600000 ms`);
+  token = String(token || "").trim();
   const escape = (c) => `~${c.codePointAt(0).toString(36)}~`;
   const prefix = keyPrefix.split("/").filter(Boolean)
     .map((segment) => encodeURIComponent(segment.replace(/[^\p{L}\p{M}\p{Nd}._~:@=!^&+$|-]/gu, escape)));
@@ -80,7 +81,8 @@ async function request(url, options, ...also) {
       trouble = new Error(`${response.status} ${await response.text()}`);
       if (!isPassing(response.status)) failures = ATTEMPTS;
     } catch (error) {
-      trouble = error; // the relay cannot be reached
+      const hasBadToken = /[\0\r\n]/.test(options.headers.Authorization ?? ""); // fetch would quote it
+      trouble = hasBadToken ? new Error("the token has a line break or NUL") : error;
     } finally {
       clearTimeout(timer);
     }
@@ -89,6 +91,11 @@ async function request(url, options, ...also) {
 }
 
 const isPassing = (status) => status >= 500 || status === 408 || status === 429;
+
+const isEventStream = (response) => response.headers.get("Content-Type")?.startsWith("text/event-stream");
+
+const notARelay = (url, { status }) =>
+  new Error(`${new URL(url).host}: the response with status ${status} is not a freshet relay's; check the URL`);
 
 // begin publishes the first event. It returns false if somebody else has, or the stream is done.
 async function begin({ url, headers }) {
@@ -116,23 +123,29 @@ async function increment({ url, headers }) {
     try {
       return countIn((await response.json()).id);
     } catch (error) {
-      if (++failures > ATTEMPTS) throw error;
+      if (++failures > ATTEMPTS) throw response.status === 201 ? error : notARelay(url, response);
     }
   }
 }
 
 // countOf returns how many events a topic has had, or undefined if it has ended.
 async function countOf({ url, headers }) {
-  for (;;) {
+  for (let failures = 0; ; await pause(failures)) {
     const stop = new AbortController();
-    const { status, body } = await request(`${url}?control=off`, { headers, signal: stop.signal }, 410);
-    if (status !== 200) return undefined;
+    const response = await request(`${url}?control=off`, { headers, signal: stop.signal }, 410);
+    if (response.status === 204 || response.status === 410) return undefined;
+    let broken;
     try {
-      for await (const { id } of blocksOf(body)) return countIn(id);
-    } catch {} // the connection broke
-    finally {
+      for await (const { id } of blocksOf(response.body)) {
+        if (id === undefined) break;
+        return countIn(id);
+      }
+    } catch (error) {
+      broken = error;
+    } finally {
       stop.abort();
     }
+    if (++failures > ATTEMPTS) throw broken ?? notARelay(url, response);
   }
 }
 
@@ -240,7 +253,7 @@ function read({ url, headers }, producerTimeout, skip = 0) {
       stop();
       reader.error(new Error(message));
     };
-    for (let place = "from=start", begun = false; ; ) {
+    for (let place = "from=start", begun = false, failures = 0; ; ) {
       const attempt = new AbortController();
       const signal = AbortSignal.any([connection.signal, attempt.signal]);
       const response = await request(`${url}?control=off&${place}`, { headers, signal });
@@ -257,6 +270,8 @@ function read({ url, headers }, producerTimeout, skip = 0) {
         hear();
         for await (const { id, event, data } of blocksOf(response.body)) {
           hear();
+          if (id === undefined && !isEventStream(response)) break;
+          failures = 0;
           place = `last_event_id=${encodeURIComponent(id)}`;
           if (data === undefined && timer) continue; // a new connection, which is no sign of life
           clearTimeout(timer);
@@ -272,6 +287,9 @@ function read({ url, headers }, producerTimeout, skip = 0) {
       } catch {
         await pause(0); // the connection broke
       }
+      if (isEventStream(response)) continue;
+      if (++failures > ATTEMPTS) return fail(notARelay(url, response).message);
+      await pause(failures);
     }
   };
   return new ReadableStream({ start: (reader) => void run(reader).catch((error) => reader.error(error)), cancel: stop });

@@ -79,7 +79,7 @@ func TestResumableStreamGivesUp(t *testing.T) {
 	if err != nil {
 		t.Skip("no Node on this machine")
 	}
-	for _, script := range []string{"gone.mjs", "silent.mjs", "lost.mjs"} {
+	for _, script := range []string{"gone.mjs", "silent.mjs", "lost.mjs", "foreign.mjs"} {
 		t.Run(script, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()

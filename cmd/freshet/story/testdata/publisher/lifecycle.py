@@ -1,0 +1,68 @@
+"""The parts of TestPythonPublisherLifecycle. Each publishes 0 to 19 to the topic of its name."""
+
+import multiprocessing
+import os
+import sys
+import threading
+import urllib.request
+from typing import Any
+
+import freshet_publisher
+
+relay, topic = sys.argv[1:]
+publisher = freshet_publisher.Publisher(relay)
+if topic != "abandon":
+    freshet_publisher._EXIT_FLUSH = 60  # for slow machines
+
+
+def publish(first: int = 0, limit: int = 20) -> None:
+    for n in range(first, limit):
+        publisher.publish(topic, n)
+
+
+def fork() -> None:
+    """The parent's items are still queued when it forks, and only the parent sends them."""
+    freshet_publisher.INTERVAL = 0.5
+    publish(0, 10)
+    reader, writer = os.pipe()
+    if os.fork():
+        publisher.flush()
+        os.write(writer, b"go")
+        assert os.wait()[1] == 0
+    else:
+        os.read(reader, 1)
+        publish(10, 20)
+
+
+def workers() -> None:
+    for method, numbers in ("fork", (0, 5)), ("forkserver", (5, 10)), ("spawn", (10, 20)):
+        multiprocessing.set_start_method(method, force=True)
+        worker = multiprocessing.Process(target=publish, args=numbers)
+        worker.start()
+        worker.join()
+
+
+def busy() -> None:
+    """Another item comes during each request, so the queue is never empty."""
+    urlopen = urllib.request.urlopen
+
+    def publish_and_open(*args: Any, **options: Any) -> Any:
+        publisher.publish("ticks", 1)
+        return urlopen(*args, **options)
+
+    urllib.request.urlopen = publish_and_open
+    publish(0, 19)
+    publisher.snapshot([{"topic": topic, "key": "k", "data": 19}])
+    publisher.flush()
+
+
+def abandon() -> None:
+    """The relay stops responding before the last three items."""
+    publish()
+    publisher.flush()
+    urllib.request.urlopen = lambda *_, **__: threading.Event().wait()
+    publish(20, 23)
+
+
+if __name__ == "__main__":
+    globals()[topic]()
