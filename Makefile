@@ -41,6 +41,7 @@ NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 NATS        := github.com/nats-io/natscli/nats@v0.5.1
 NATS_MODULE := github.com/nats-io/nats-server/v2@v2.15.3
 PEBBLE      := github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3
+PYLINTERS   := ruff=0.16.9 mypy=1.20.0
 STARLETTE   := sse-starlette=3.5.0 uvicorn
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.8.0
@@ -214,13 +215,17 @@ fuzz: ## fuzz each target for FUZZTIME (20s)
 	done
 
 .PHONY: lint
-lint: golint scriptlint ## gofmt, vet, staticcheck, ESLint, tsc, and govulncheck where its data can be reached
+lint: golint scriptlint pythonlint ## gofmt, vet, staticcheck, ESLint, tsc, Ruff, mypy, and govulncheck where its data can be reached
 
 .PHONY: scriptlint
 scriptlint: .ci/node_modules/.package-lock.json $(EXAMPLES)/node_modules/.package-lock.json
 	.ci/node_modules/.bin/eslint --config .ci/eslint.config.mjs .
 	.ci/node_modules/.bin/tsc --project .ci
 	.ci/node_modules/.bin/tsc --project .ci/tsconfig.examples.json
+
+.PHONY: pythonlint
+pythonlint: $(BIN)/pylinters/bin/ruff
+	@.ci/pythonlint
 
 .PHONY: golint
 golint:
@@ -239,7 +244,7 @@ tools:
 	@$(MAKE) --no-print-directory -j 3 downloads compiled
 
 .PHONY: downloads
-downloads: packages $(BIN)/servers/.unpacked $(BIN)/starlette/bin/uvicorn $(addsuffix /node_modules/.package-lock.json,.ci $(CLIENTS) $(EXAMPLES) $(ORIGINS))
+downloads: packages $(BIN)/servers/.unpacked $(BIN)/starlette/bin/uvicorn $(BIN)/pylinters/bin/ruff $(addsuffix /node_modules/.package-lock.json,.ci $(CLIENTS) $(EXAMPLES) $(ORIGINS))
 
 # "go list -export" compiles the tests without linking them.
 .PHONY: compiled
@@ -265,10 +270,17 @@ $(BIN)/mercure: .ci/mercure/go.mod
 	@GOBIN="$$PWD/$(BIN)" go -C .ci/mercure install -tags deprecated_server,deprecated_transport tool
 
 # Debian lacks sse-starlette. Without micromamba, its test uses the packages of python3, or is skipped.
-$(BIN)/starlette/bin/uvicorn:
+# It waits for the linters, since two runs of micromamba would compete for its cache.
+$(BIN)/starlette/bin/uvicorn: | $(BIN)/pylinters/bin/ruff
 	@! command -v micromamba >/dev/null || \
 		micromamba create -q -y -p "$$PWD/$(BIN)/starlette" --override-channels -c conda-forge $(STARLETTE) >/dev/null || \
 		echo "could not install sse-starlette"
+
+# Debian lacks Ruff. Without micromamba, the linters on the PATH are used.
+$(BIN)/pylinters/bin/ruff:
+	@! command -v micromamba >/dev/null || \
+		micromamba create -q -y -p "$$PWD/$(BIN)/pylinters" --override-channels -c conda-forge $(PYLINTERS) >/dev/null || \
+		echo "could not install Ruff and mypy"
 
 $(BIN)/nfpm:
 	@GOBIN="$$PWD/$(BIN)" CGO_ENABLED=0 go install -trimpath $(NFPM)
