@@ -64,6 +64,7 @@ func TestReadmeExamples(t *testing.T) {
 			}
 			args[len(args)-1] = strings.NewReplacer(
 				"http://127.0.0.1:8080", url,
+				`publish("scores/match-42"`, `publish("scores/match-42#7"`, // only the puppet takes this name
 				"-m 10", "-m 1", "timeout(10_000)", "timeout(1_000)", "timeout=10", "timeout=1", `"timeout" => 10`, `"timeout" => 1`,
 			).Replace(code)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -73,6 +74,9 @@ func TestReadmeExamples(t *testing.T) {
 				t.Fatalf("%v: %s", err, out)
 			}
 			want, answer := `scores/match-42 p-1 goal={"score":"1:0"}`, "p-1"
+			if language != "sh" {
+				want = strings.Replace(want, "42", "42#7", 1)
+			}
 			if acknowledges {
 				want, answer = "tickers/ACME p-1 =1\ntickers/ACME p-2 goal=2", `{"count":2,"id":"p-2"}`
 			}

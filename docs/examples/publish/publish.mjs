@@ -9,7 +9,8 @@ import { randomUUID } from "node:crypto";
  * @returns {Promise<string>} the event's id
  */
 async function publish(topic, type, data) {
-  const url = `http://127.0.0.1:8080/events/${topic}?event=${encodeURIComponent(type)}`;
+  const path = topic.split("/").map(encodeURIComponent).join("/");
+  const url = `http://127.0.0.1:8080/events/${path}?event=${encodeURIComponent(type)}`;
   const request = { method: "POST", body: data, headers: { "Idempotency-Key": randomUUID() } };
   for (let wait = 100; ; wait = Math.min(2 * wait, 5000)) {
     const response = await fetch(url, { ...request, signal: AbortSignal.timeout(10_000) }).catch(() => null);

@@ -2,7 +2,8 @@
 // Publishes one event, and retries under one idempotency key. For a relay without -dev, add the header
 // "Authorization: Bearer TOKEN".
 function publish(string $topic, string $type, string $data): string {
-    $url = "http://127.0.0.1:8080/events/$topic?" . http_build_query(["event" => $type]);
+    $path = implode("/", array_map("rawurlencode", explode("/", $topic)));
+    $url = "http://127.0.0.1:8080/events/$path?" . http_build_query(["event" => $type]);
     $header = ["Content-Type: application/octet-stream", "Idempotency-Key: " . bin2hex(random_bytes(16))];
     for ($attempt = 0; $attempt < 10; $attempt++) {
         $context = stream_context_create(["http" => ["method" => "POST", "header" => $header, "content" => $data, "timeout" => 10, "ignore_errors" => true]]);

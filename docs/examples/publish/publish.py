@@ -3,7 +3,7 @@
 import json, random, time, urllib.error, urllib.parse, urllib.request, uuid
 
 def publish(topic: str, type: str, data: str) -> str:
-    url = f"http://127.0.0.1:8080/events/{topic}?" + urllib.parse.urlencode({"event": type})
+    url = f"http://127.0.0.1:8080/events/{urllib.parse.quote(topic)}?" + urllib.parse.urlencode({"event": type})
     headers = {"Idempotency-Key": str(uuid.uuid4()), "Content-Type": "application/octet-stream"}
     for attempt in range(10):
         try:
