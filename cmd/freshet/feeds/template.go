@@ -195,6 +195,11 @@ func (ts *templates) reconsider() {
 			delete(ts.charged, topic)
 		}
 	}
+	for topic, answers := range ts.answers {
+		if ts.template(topic) == nil && len(answers) == 0 { // a mark for a missing template ends
+			answers <- cluster.SourceNone
+		}
+	}
 	for _, t := range ts.topics {
 		source := ts.template(t.name)
 		if source == t.source {
@@ -205,6 +210,9 @@ func (ts *templates) reconsider() {
 			t.stop()
 		}
 		if source == nil {
+			for from := range t.wanters { // those that still have the template mark the topic
+				t.asking[from] = true
+			}
 			ts.answer(t, cluster.SourceNone)
 			clear(t.wanters)
 			ts.release(t)

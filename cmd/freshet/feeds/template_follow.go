@@ -126,6 +126,14 @@ func (ts *templates) want(ctx context.Context, source *origin.Source, topic, las
 				open, overdue, again = true, nil, nil
 				ts.logs.SourceUp(reporter, topic)
 				opened()
+			case status == cluster.SourceNone && ts.Pulls(topic):
+				// The owner lacks the template. The cluster repeats the Want, so SourceOpen follows once it has it.
+				if overdue == nil {
+					began, overdue = time.Now(), time.After(patience)
+				}
+			case status == cluster.SourceNone && open: // the template was removed here too
+				overdue = nil
+				ts.logs.SourceUp(reporter, topic)
 			case open: // the subscribers read the log, which also tells them of an end
 			case status == cluster.SourceNone:
 				return nil

@@ -209,6 +209,58 @@ func TestClusterTemplateCharges(t *testing.T) {
 	})
 }
 
+// The owner tells the relays that it serves at once when a reload removes the template.
+func TestClusterTemplateRemovedAtOwner(t *testing.T) {
+	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin) {
+		c.charge("live/a", 5)
+		c.Wanted("live/a", "r2", "", true)
+		o.WantRequest("").Open()
+		n.WantSaid(fmt.Sprint("live/a r2 ", cluster.SourceOpen))
+		c.feeds.configured.Store(&configured{})
+		c.reconsider()
+		n.WantSaid(fmt.Sprint("live/a r2 ", cluster.SourceNone))
+	})
+}
+
+// A relay wants a topic from an owner without the template for as long as it has the template itself.
+func TestClusterTemplateUnknownToOwner(t *testing.T) {
+	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, _ *puppetOrigin) {
+		done := make(chan error, 1)
+		go func() { done <- c.Follow(t.Context(), "live/a", netip.Addr{}, "7", func() { t.Error("opened") }) }()
+		n.WantSaid("want live/a 7")
+		c.Sourced("live/a", cluster.SourceNone)
+		n.WantSaid()
+		c.feeds.configured.Store(&configured{})
+		c.reconsider()
+		n.WantSaid("unwant live/a")
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRemovedTemplateLeavesNoMark(t *testing.T) {
+	play(t, `feeds: [{template: "http://o/{topic}"}]`, func(s *stage) {
+		l, _ := s.openFor("t", "")
+		wantReports := func(want int) {
+			s.t.Helper()
+			synctest.Wait()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if len(l.sources) != want {
+				s.t.Errorf("reports of the source: %q, want %d", l.sources, want)
+			}
+		}
+		s.feeds.templates.Sourced("t", cluster.SourceNone) // the owner was reloaded first
+		time.Sleep(4 * time.Second)
+		wantReports(1) // down
+		s.feeds.use(&configured{})
+		wantReports(2) // up
+		time.Sleep(time.Minute)
+		wantReports(2)
+	})
+}
+
 // What the owner says decides for who waits here.
 func TestClusterTemplateFollow(t *testing.T) {
 	playTemplate(t, func(t *testing.T, c *templates, n *puppetOwner, o *puppetOrigin) {
@@ -220,7 +272,7 @@ func TestClusterTemplateFollow(t *testing.T) {
 			n.WantSaid("want live/a 7")
 			return stop, done
 		}
-		for word, want := range map[int]int{404: 404, 204: 204, 503: 503, cluster.SourceNone: 0} {
+		for word, want := range map[int]int{404: 404, 204: 204, 503: 503} {
 			stop, done := follow()
 			c.Sourced("live/a", word)
 			err := <-done

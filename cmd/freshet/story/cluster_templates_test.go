@@ -160,3 +160,31 @@ func TestClusterMappedTemplateOwnerKilled(t *testing.T) {
 		o.wantResumed(third, 150)
 	})
 }
+
+// Viewers are told while the owner lacks the template, whether they came before or after it lost it.
+func TestClusterTemplateMissingAtOwner(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		o := newFeedOrigin(t, 20)
+		s := newClusterStage(t, 3, ofOrigin(o))
+		order := s.ranked("live/x")
+		owner := order[0]
+		restartOwner := func(set ...func(*config.Config)) {
+			owner.leave()
+			owner.set = set
+			owner.restart()
+		}
+		notice := func(w *watcher) { w.notice = 3 * time.Second }
+		watchers := s.subscribers("live/x", order[1:2], ofTemplate, notice)
+		o.awaitMore(10, watchers)
+		restartOwner()
+		watchers[0].awaitDown()
+		watchers = append(watchers, s.subscribers("live/x", order[2:], ofTemplate, notice)...)
+		watchers[1].awaitDown()
+		restartOwner(ofOrigin(o))
+		for _, w := range watchers {
+			w.awaitUp()
+		}
+		o.awaitMore(10, watchers)
+		o.wantAll(o.rest(), watchers[:1])
+	})
+}
