@@ -32,7 +32,7 @@ type Node struct {
 	TLS         TLSFiles // certificates for links instead of those derived from the key
 	Region      string
 	Role        agree.Role
-	Expect      int           // this relay is not ready before it can reach so many, itself included
+	Expect      int           // this relay is not ready before it can reach so many, itself included, and owns no topic on its own
 	Limits      agree.Limits  // of each topic's log
 	Topics      int           // when so many topics with events are held here, this relay accepts no new one; 0: no limit
 	PublishKeys int           // when so many keys are remembered here beside those of kept events, this relay accepts no new one; 0: no limit
@@ -164,6 +164,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.relay = agree.New(config)
 	n.relay.SuspendExpiry(n.suspendsExpiry)
+	n.relay.SetDerived(n.isDerived)
 	n.relay.SetHeartbeat(n.watchdog.work.beat)
 	n.relay.DelayForgetting(n.DelayOf)
 	n.answers, n.routes = map[uint64]awaited{}, map[uint64]func(agree.Route){}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/origin/sse"
 	"freshet/ringbuf"
 )
 
@@ -57,6 +58,12 @@ type backfillObserver interface {
 type deferralObserver interface {
 	// LogDeferred says whether an open log may be outdated, because it awaits its repair. Open ends that soon.
 	LogDeferred(topic string, isWaiting bool)
+}
+
+// isDerived reports whether a view writes a log. IsDerived is an optional part of Rings.
+func (n *Node) isDerived(log string) bool {
+	rings, ok := n.Rings.(interface{ IsDerived(topic string) bool })
+	return ok && rings.IsDerived(sse.TopicOfLog(log))
 }
 
 func (n *Node) tellDeferred(d agree.Deferred) {

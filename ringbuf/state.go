@@ -44,6 +44,10 @@ type state struct {
 	appending  bool   // the writer holds mu until endAppend
 	snapshot   bool   // the first value is a snapshot
 	unkeyed    uint64 // the newest evicted event that has no key and is not a value
+
+	// A publisher's snapshot of a partial state begins with a GapEvicted and a Reset.
+	evictedGap uint64 // the newest such gap; 0 = none
+	reset      uint64 // the newest Reset that directly follows one; 0 = none
 }
 
 // A slot is an event that has a key, is a control event, or follows a snapshot.
@@ -141,6 +145,11 @@ func (s *state) add(h *Header, seq uint64, size int, current bool) {
 	}
 	if h.Op == OpControl {
 		next.record, current = &s.control, false
+		if h.Reason == GapEvicted {
+			s.evictedGap = seq
+		} else if string(h.Type) == stateType && s.evictedGap == seq-1 {
+			s.reset = seq
+		}
 		if s.snapshot || h.Partial { // after a snapshot, each skipped event would have been a value
 			s.cause = LostElsewhere
 			raise(&s.lostBefore, seq+1)
@@ -168,6 +177,17 @@ func (s *state) add(h *Header, seq uint64, size int, current bool) {
 	s.count(&next, +1)
 	if n := h.Restated; h.Mark == Completes && n <= s.values.count {
 		raise(&s.restated, seq+1-uint64(n))
+		if s.reset == seq-uint64(n) && !s.snapshot {
+			s.dropBeforeReset()
+		}
+	}
+}
+
+// dropBeforeReset drops the values that a publisher's snapshot has not restated, as subscribers do. An owner
+// with smaller limits has lost those keys, and so could not remove them. A view's Reset is followed by removals.
+func (s *state) dropBeforeReset() {
+	for end := s.after(s.reset); s.first(value) < end; {
+		s.supersede(s.first(value))
 	}
 }
 

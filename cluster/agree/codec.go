@@ -110,6 +110,12 @@ var messages = [...]message{
 	50: of((*coder).lagReport),
 	51: of(func(c *coder, m *olderRequest) { c.fields(&m.Topic, &m.Serial, &m.UpTo) }),
 	52: of(func(c *coder, m *olderEvents) { c.fields(&m.Topic, &m.Serial, &m.Copy, &m.IsLast, &m.Goal) }),
+	60: of(func(c *coder, m *stateRequest) { c.fields(&m.Topic, &m.Keys, &m.Events, &m.Bytes) }),
+	61: of(func(c *coder, m *wholeState) {
+		c.fields(&m.Topic, &m.At, &m.Values)
+		c.stateDetail(&m.Detail)
+	}),
+	62: of(func(c *coder, m *stateRepaired) { c.fields(&m.Topic) }),
 }
 
 // message is one kind of message. Its function code writes m, or reads and returns one if c reads.

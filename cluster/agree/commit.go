@@ -17,11 +17,12 @@ type ownerState struct {
 	live  bool // this owner has committed something, so relays may follow it
 	alone bool // no other relay is in view that may own the topic
 
-	backed      bool // the standby answers, or the one before it did and was replaced by choice
-	synced      bool // the standby has answered Enlist, and gets each Append
-	mustEnlist  bool // the connection to the standby is new, and Enlist was not sent on it yet
-	forceAppend bool // send an Append even if it is empty
-	watch       watchState
+	backed          bool // the standby answers, or the one before it did and was replaced by choice
+	synced          bool // the standby has answered Enlist, and gets each Append
+	mustEnlist      bool // the connection to the standby is new, and Enlist was not sent on it yet
+	forceAppend     bool // send an Append even if it is empty
+	isAskedForState bool // see topic.eachNeighbour
+	watch           watchState
 
 	standby    string
 	copyMark   uint64  // Mark of the first Append: once that is acknowledged, the standby has the whole log
@@ -277,6 +278,7 @@ func (r *Relay) onEnlisted(t *topic, from string, m Enlisted) {
 	}
 	r.checkBeforeCopy(t, from, m.Lineage)
 	o.synced, o.watch = true, watchState{}
+	o.isAskedForState = false
 	delete(t.children, from)
 	delete(t.waiting, from)
 	l := t.target()

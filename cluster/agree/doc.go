@@ -152,6 +152,7 @@
 //	feed.go source.go                                what an origin sends, and when it is asked
 //	expiry.go snapshot.go                            how an owner removes old keys, and replaces a state
 //	rules.go memory*.go                              rules by topic, and eviction by age and memory
+//	state_repair.go                                  how a relay regains the keys that a smaller limit has cost
 //	backlog.go underway.go                           how long a relay waits for an answer on a slow link
 //	vouch.go lag.go                                  whether a log is known to be current
 //	forget*.go room.go history.go survey.go          what is dropped, what is on the disk, whether all is safe

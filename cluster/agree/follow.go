@@ -2,21 +2,22 @@ package agree
 
 // upstream is what a follower knows of its parent.
 type upstream struct {
-	parent       string // the relay that was asked; it serves once begun
-	asked        instant
-	serial       uint64 // of the Follow, to ignore answers to earlier ones
-	begun        bool
-	live         bool    // this relay has all that the parent had when it began
-	direct       bool    // it was asked as the owner
-	owner        bool    // it owns the topic: only then may others follow from here
-	skipRegional bool    // the regional parent has failed: ask the owner
-	saidUnused   bool    // in the Follow, and has not taken that back
-	redirects    uint8   // since the last pause
-	logOwner     string  // of the log that is copied, as the parent says
-	leaving      instant // when this relay asked whether it may drop the log; zero: it has not
-	retry        instant
-	guess        string      // the owner, according to the last redirect
-	fetch        *stateFetch // nil: no state is on its way
+	parent          string // the relay that was asked; it serves once begun
+	asked           instant
+	serial          uint64 // of the Follow, to ignore answers to earlier ones
+	begun           bool
+	live            bool    // this relay has all that the parent had when it began
+	direct          bool    // it was asked as the owner
+	owner           bool    // it owns the topic: only then may others follow from here
+	skipRegional    bool    // the regional parent has failed: ask the owner
+	saidUnused      bool    // in the Follow, and has not taken that back
+	isAskedForState bool    // see topic.eachNeighbour
+	redirects       uint8   // since the last pause
+	logOwner        string  // of the log that is copied, as the parent says
+	leaving         instant // when this relay asked whether it may drop the log; zero: it has not
+	retry           instant
+	guess           string      // the owner, according to the last redirect
+	fetch           *stateFetch // nil: no state is on its way
 }
 
 // fed says that the parent sends what it shows. That ends when this relay asks whether it may drop the log.
@@ -61,7 +62,9 @@ func (r *Relay) follow(t *topic) {
 		r.at(t, u.retry)
 		return
 	}
-	if r.withholdsRestored(t) || !r.mayRepair(t) {
+	// A starting relay takes nothing over, and is not enlisted. Unless it follows, the others cannot become ready.
+	isWithheld := r.awaitsRecollections(t) || r.self().State != Starting && r.awaitsRepair(t)
+	if isWithheld || !r.mayRepair(t) {
 		return
 	}
 	to, direct := r.parent(t)

@@ -165,8 +165,11 @@ func (l *Log) show(upTo uint64) []Entry {
 			panic(fmt.Sprintf("agree: %v stands at %v in the ring", rest[n-1].Position, at))
 		}
 		for i := range rest[:n] {
-			if rest[i].isLoss() {
-				ring.MarkPartial(rest[i].Seq)
+			switch e := &rest[i]; {
+			case e.isLoss(): // no note, since another relay may have the lost event
+				ring.MarkPartial(e.Seq)
+			case e.Kind == Gap && ringbuf.HeaderOf(e.Body).Partial: // releases before 0.4.0 need the note
+				l.markPartial(e.Seq)
 			}
 		}
 		rest = rest[n:]

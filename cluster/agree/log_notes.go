@@ -127,7 +127,7 @@ func (l *Log) allNotes(seq uint64) []Note {
 	for _, p := range l.rare.mergedEnds() {
 		notes = append(notes, Note{Merged: p})
 	}
-	if before := l.lostBefore(); before > 0 {
+	if before := l.lostBefore(); before > 0 && !l.hasLocalLoss() {
 		notes = append(notes, Note{LostBefore: before})
 	}
 	for _, v := range l.rare.originalsUpTo(max(seq, l.base)) {

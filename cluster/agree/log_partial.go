@@ -2,8 +2,11 @@ package agree
 
 import "freshet/ringbuf"
 
-// A state that has lost keys is partial; see ringbuf.Ring.Partial. The mark is a Note, so it reaches
+// A state that has lost keys is partial; see ringbuf.Ring.Partial. A shared mark is a Note, so it reaches
 // the standby, the followers and the history. Events clear it, so that needs no message.
+//
+// A loss to the topic's limits is local: relays with the same limits drop the same keys, and those with larger
+// ones keep the whole state. It spreads only with a copy of the state, and can be repaired (state_repair.go).
 
 // StateLost says that a topic's state has lost keys at this relay. It is not repeated while the
 // state stays partial.
@@ -22,7 +25,7 @@ type Eviction struct {
 // losses is what a log has lost. Most logs have none.
 type losses struct {
 	evicted  Eviction
-	marked   uint64 // the highest Note.LostBefore
+	marked   uint64 // the highest Note.LostBefore since the state was last complete
 	counted  uint64 // the same for losses that were counted, here or elsewhere
 	reported bool   // StateLost was decided
 }
@@ -67,6 +70,27 @@ func (l *Log) lostBefore() uint64 {
 	return 0
 }
 
+// hasLocalLoss reports whether the state is partial without a shared mark.
+func (l *Log) hasLocalLoss() bool {
+	return l.lostBefore() > 0 && (l.losses == nil || l.losses.marked == 0)
+}
+
+// SetDerived sets a function that reports whether a view writes a log.
+func (r *Relay) SetDerived(isDerived func(name string) bool) { r.isDerived = isDerived }
+
+// sharesLoss reports whether even a loss to the limits gets a shared mark. Nothing repairs a single relay, or
+// the cluster's own logs. Expiry and views remove only the keys that they find in the state, so those that
+// the owner has lost may be wrong where they remain.
+func (r *Relay) sharesLoss(t *topic) bool {
+	switch {
+	case r.cfg.Alone || isInternal(t.name):
+		return true
+	case t.own == nil:
+		return false
+	}
+	return t.rule.KeyTTL > 0 || r.isDerived != nil && r.isDerived(t.name)
+}
+
 // evict drops the visible entries up to a sequence. With ringbuf.Everything it also drops the state.
 func (l *Log) evict(upTo uint64) {
 	switch {
@@ -104,24 +128,25 @@ func (l *Log) repeat(e Eviction) {
 	}
 }
 
-// checkState reports keys that the ring has dropped because of its limits. Only the first loss
-// becomes a note: relays with the same limits drop the same keys.
+// checkState reports keys that the ring has dropped because of its limits.
 func (r *Relay) checkState(t *topic) {
 	l := t.log
 	before := l.lostBefore()
 	if before == 0 {
 		if l.losses != nil {
-			l.losses.reported = false
+			l.losses.reported, l.losses.marked = false, 0
 		}
 		return
 	}
 	x := l.ensureLosses()
-	if before <= x.counted {
-		return
-	}
-	if x.counted = before; !x.reported {
+	isNew := before > x.counted
+	x.counted = max(x.counted, before)
+	if l.hasLocalLoss() && r.sharesLoss(t) {
 		l.markPartial(before - 1)
 		t.mark(r)
+	}
+	if !isNew {
+		return
 	}
 	if cause := l.ring.LossCause(); cause != ringbuf.LostElsewhere {
 		r.reportLoss(t, cause)

@@ -13,7 +13,8 @@ type child struct {
 	ended   Ending
 	older   *olderRequest // not answered yet; nil: there is none
 
-	isUnused bool // see forget_use.go
+	isUnused        bool // see forget_use.go
+	isAskedForState bool // see topic.eachNeighbour
 }
 
 // serves says whether a relay may follow from here. Only the owner, the standby, and those that follow the owner itself serve others. So

@@ -27,7 +27,7 @@ func PriorityOf(m Message) Priority {
 		}
 	case Entries:
 		return PriorityEvents
-	case Begin, StatePart:
+	case Begin, StatePart, wholeState:
 		return PriorityCopy
 	case olderEvents:
 		return PriorityBackfill

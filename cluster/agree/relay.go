@@ -103,6 +103,7 @@ type Relay struct {
 	olderPart  int // bytes; olderPartBytes except in tests
 
 	expirySuspended func(name string, fed bool) bool // see SuspendExpiry; nil: never
+	isDerived       func(name string) bool           // see SetDerived; nil: no log is
 
 	unrecorded []string                                // topics with news for the history on the disk
 	gapEvent   func(log string, after Position) []byte // see SetGapEvent
@@ -276,6 +277,12 @@ func (r *Relay) Receive(now time.Time, from string, m Message) {
 		r.onOlderRequest(t, from, m)
 	case olderEvents:
 		r.onOlderEvents(t, from, m)
+	case stateRequest:
+		r.onStateRequest(t, from, m)
+	case wholeState:
+		r.onWholeState(t, m)
+	case stateRepaired:
+		t.allowStateRequests()
 	case Want:
 		r.onWant(t, from, m)
 	case Sourced:

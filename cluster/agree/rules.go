@@ -30,6 +30,7 @@ func (r *Relay) Retain(now time.Time, rules *ringbuf.Rules, memory int) {
 		if t.own != nil && t.own.derived != nil {
 			t.own.derived.due = 0
 		}
+		t.allowStateRequests()
 		t.mark(r)
 		r.in(t, 0) // it may be due to be forgotten
 	}

@@ -7,7 +7,8 @@ type standbyState struct {
 	synced bool // the copy is complete
 	watch  watchState
 
-	asksForAll bool // see topic.needsWholeCopy
+	asksForAll      bool // see topic.needsWholeCopy
+	isAskedForState bool // see topic.eachNeighbour
 }
 
 // onEnlist makes this relay the standby, unless it knows an owner with a better claim or has promised to wait for one.

@@ -198,6 +198,7 @@ func (r *Relay) announce(t *topic) {
 	r.expireKeys(t)
 	r.abandonBranches(t)
 	r.checkState(t)
+	r.requestState(t)
 	r.shareWatched(t)
 	r.account(t)
 	if t.filled == t.empty() {
@@ -431,7 +432,14 @@ func (r *Relay) showStaged(t *topic) {
 		t.outbox.last = Position{}
 	}
 	t.log, t.staged, t.unmerged, t.placed, t.offer = l, nil, nil, nil, nil
-	t.unmergedPartial, t.awaitsMerge = false, true
+	t.unmergedPartial = false
+	r.announceReplacement(t)
+}
+
+// announceReplacement tells this process that subscribers have another log to read.
+func (r *Relay) announceReplacement(t *topic) {
+	l := t.log
+	t.awaitsMerge = true
 	r.decide(Replace{
 		Topic: t.name, Log: l.visibleRing(), Base: l.position(l.base), Entries: l.after(l.base, l.visible),
 		Route: l.routeAttached(),

@@ -42,6 +42,7 @@ var (
 		LogLacksOlder(topic string)
 		LogBackfilled(topic string, log *ringbuf.Ring)
 		LogDeferred(topic string, isWaiting bool)
+		IsDerived(topic string) bool
 		DerivesFromStale(log string) bool
 	} = (*views.Views)(nil)
 )
