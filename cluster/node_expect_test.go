@@ -45,3 +45,73 @@ func TestNoPublishesBelowExpect(t *testing.T) {
 		}
 	})
 }
+
+func TestOldDiskThatStartsFirstLoses(t *testing.T) {
+	for old := range 2 {
+		onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+			folders := damagedPair(t, c, "", "")
+			names := [2]string{"r1", "r2"}
+			start := func(i, expect int) *relay {
+				return c.add(names[i], keyedHistory(folders[i]), func(n *Node) { n.Expect, n.Limits.Events = expect, 2 })
+			}
+			last := start(1-old, 0)
+			<-last.Joined()
+			commitPage(t, last, "t", "d", "e", "f")
+			last.stop()
+			c.relays = nil
+
+			first := start(old, 2)
+			time.Sleep(time.Minute)
+			wantOwnState(t, first, agree.Starting)
+			<-start(1-old, 2).Joined()
+			wantLogEverywhere(t, c, "e f keys=6")
+		})
+	}
+}
+
+func TestStateBelowExpect(t *testing.T) {
+	for name, x := range map[string]struct {
+		peer func(*Node)
+		want agree.State
+	}{
+		"beside a ready owner":   {func(*Node) {}, agree.Joining},
+		"beside a ready edge":    {func(n *Node) { n.Role = agree.Edge }, agree.Starting},
+		"beside a waiting relay": {func(n *Node) { n.Expect = 3 }, agree.Starting},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+				c.add("r1", x.peer)
+				time.Sleep(10 * time.Second)
+				waiting := c.add("r2", func(n *Node) { n.Expect = 3 })
+				time.Sleep(time.Minute)
+				wantOwnState(t, waiting, x.want)
+				if err := waiting.Ready(); err == nil || !strings.Contains(err.Error(), "2 of 3 relays") {
+					t.Errorf("the reason is %v, want 2 of 3 relays", err)
+				}
+				c.add("r3", func(n *Node) { n.Expect = 3 })
+				time.Sleep(time.Minute)
+				for _, r := range c.relays {
+					wantOwnState(t, r, agree.Ready)
+				}
+			})
+		})
+	}
+}
+
+func TestDrainBelowExpect(t *testing.T) {
+	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+		first := c.add("r1", func(n *Node) { n.Expect = 2 })
+		time.Sleep(time.Minute)
+		must(t, first.Drain(t.Context()))
+		c.add("r2")
+		time.Sleep(time.Minute)
+		wantOwnState(t, first, agree.Draining)
+	})
+}
+
+func wantOwnState(t *testing.T, r *relay, want agree.State) {
+	t.Helper()
+	if got := r.members.ownState(); got != want {
+		t.Errorf("%s is %v, want %v", r.Name, got, want)
+	}
+}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"freshet/cluster/agree"
 )
 
 // The other relay's copy repairs a damaged history, whichever of them owns the topic or starts
@@ -72,7 +74,7 @@ func TestHistoryRepairedFromOlderEpoch(t *testing.T) {
 				if last == 1 {
 					folders[0], folders[1] = folders[1], folders[0]
 				}
-				startPair(t, c, folders, time.Minute) // the damaged one is first, and so the candidate
+				startPair(t, c, folders, time.Minute) // the damaged one is first, but either may become the candidate
 				wantLogEverywhere(t, c, "a b c keys=3")
 			})
 		}
@@ -92,6 +94,20 @@ func TestHistoryRepairedByThirdRelay(t *testing.T) {
 			wantLogEverywhere(t, c, "a b c keys=3")
 		})
 	}
+}
+
+// A relay without the topic repairs the damaged copy that it has pulled.
+func TestHistoryRepairedByRelayWithoutCopy(t *testing.T) {
+	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+		folders := damagedPair(t, c, "b", "")
+		expectAll := func(n *Node) { n.Expect = 3 }
+		edge := func(n *Node) { n.Role = agree.Edge }
+		c.add("r1", keyedHistory(folders[0]), expectAll, edge) // is pulled first
+		c.add("r2", keyedHistory(folders[1]), expectAll, edge)
+		time.Sleep(time.Minute)
+		<-c.add("r3", keyedHistory(t.TempDir()), expectAll).Joined()
+		wantLogEverywhere(t, c, "a b c keys=3")
+	})
 }
 
 // Of several damaged copies, the one with the most events stays.

@@ -39,13 +39,42 @@ const (
 	readyLogAfter = 10 * time.Second // first log line about what it waits for; then one every logInterval
 )
 
-// becomeReady takes a relay that starts through its states. Starting: it finds the others, and links to them. Joining: it may get topics.
-// Ready: all topics of the cluster have an owner and a standby. It returns an error if another relay has the same name.
+// becomeReady takes a relay that starts through its states. Starting: it finds enough others, and links to them. Joining: it may get
+// topics. Ready: all topics of the cluster have an owner and a standby. It returns an error if another relay has the same name.
 func (n *Node) becomeReady(ctx context.Context) error {
-	for began, found := time.Now(), false; ; {
-		if !pause(ctx, meetInterval) {
+	logAt := time.Now().Add(readyLogAfter)
+	report := func(reason error) {
+		n.notReady.Store(&reason)
+		if now := time.Now(); !now.Before(logAt) {
+			logAt = now.Add(logInterval)
+			n.Log.Warn("not ready yet", "reason", reason)
+		}
+	}
+	if err := n.meetOthers(ctx, report); err != nil || ctx.Err() != nil {
+		return err
+	}
+	n.announce(agree.Joining)
+	for n.members.ownState() == agree.Joining { // otherwise it already leaves
+		err := n.whyNotReady(ctx)
+		if err == nil {
+			n.announce(agree.Ready)
+			close(n.joined)
 			return nil
 		}
+		report(err)
+		if !pause(ctx, readyInterval) {
+			return nil
+		}
+	}
+	return nil
+}
+
+// meetOthers returns when this relay may join, or leaves. Below Expect it must not join, since it would take over its stored
+// topics under new epochs, and those logs would win however old they are. That does not apply beside a ready relay that
+// may own topics, which has the current logs and may need a standby.
+func (n *Node) meetOthers(ctx context.Context, report func(reason error)) error {
+	began, found := time.Now(), false
+	for pause(ctx, meetInterval) && n.members.starting() {
 		if address, taken := n.members.confirmNameConflict(); taken {
 			return fmt.Errorf("cluster.name: a relay at %s is called %q, too: each needs a name of its own", address, n.Name)
 		}
@@ -54,29 +83,32 @@ func (n *Node) becomeReady(ctx context.Context) error {
 			began, found = time.Now(), true
 		}
 		met := others || len(n.Join) == 0
-		if met && n.links.allLinked() || time.Since(began) > meetTimeout {
+		isLinked := met && n.links.allLinked()
+		if !isLinked && time.Since(began) <= meetTimeout {
+			continue
+		}
+		_, err := n.countReached(ctx)
+		if err == nil || n.isLinkedToReadyOwner() {
 			break
 		}
-	}
-	n.announce(agree.Joining)
-	lastLogged := time.Now().Add(readyLogAfter - logInterval)
-	for n.members.ownState() == agree.Joining { // otherwise it already leaves
-		err := n.whyNotReady(ctx)
-		if err == nil {
-			n.announce(agree.Ready)
-			close(n.joined)
-			return nil
-		}
-		n.notReady.Store(&err)
-		if now := time.Now(); now.Sub(lastLogged) >= logInterval {
-			lastLogged = now
-			n.Log.Warn("not ready yet", "reason", err)
-		}
-		if !pause(ctx, readyInterval) {
-			return nil
-		}
+		report(cmp.Or(n.links.checkCompatible(), err))
 	}
 	return nil
+}
+
+func (n *Node) isLinkedToReadyOwner() bool {
+	return slices.ContainsFunc(n.members.Alive(), func(m Member) bool {
+		return m.State == agree.Ready && canOwn(m.Member) && n.links.linked(m.Name)
+	})
+}
+
+// countReached returns how many relays can be reached, in any state, and an error if that is below Expect.
+func (n *Node) countReached(ctx context.Context) (int, error) {
+	reached, err := ask(ctx, n, n.relay.Reached)
+	if err == nil && reached < n.Expect {
+		err = fmt.Errorf("joining the cluster: %d of %d relays can be reached (cluster.expect)", reached, n.Expect)
+	}
+	return reached, err
 }
 
 // whyNotReady returns what the cluster lacks before this relay is ready, or nil.
@@ -84,16 +116,12 @@ func (n *Node) whyNotReady(ctx context.Context) error {
 	if err := n.links.checkCompatible(); err != nil {
 		return err
 	}
-	reached, err := ask(ctx, n, n.relay.Reached)
-	if reached >= n.Expect {
-		n.expectMet.Store(true)
-	}
-	switch {
-	case err != nil:
+	reached, err := n.countReached(ctx)
+	if err != nil {
 		return err
-	case reached < n.Expect:
-		return fmt.Errorf("joining the cluster: %d of %d relays can be reached (cluster.expect)", reached, n.Expect)
-	case reached == 1 && len(n.members.Alive()) > 1:
+	}
+	n.expectMet.Store(true)
+	if reached == 1 && len(n.members.Alive()) > 1 {
 		return errNotLinked
 	}
 	unsafe, err := ask(ctx, n, func() map[string]int { return n.relay.Unsafe() })
@@ -128,7 +156,7 @@ func (n *Node) checkExpect() error {
 	return &Refusal{Status: http.StatusServiceUnavailable, Reason: reason}
 }
 
-// checkPublish returns why a log cannot take events now. Revocations do not wait for Expect.
+// checkPublish returns why a log cannot take events now. Revocations need only an owner.
 func (n *Node) checkPublish(log string) error {
 	if err := n.checkExpect(); err != nil && IsTopic(log) {
 		return err

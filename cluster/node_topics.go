@@ -45,7 +45,8 @@ func (n *Node) Drain(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if n.members.starting() {
+	waitsForExpect := n.notReady.Load() != nil // then it must not join while it drains
+	if n.members.starting() && !waitsForExpect {
 		return nil // it has no topics, and another relay may have its name
 	}
 	n.announce(agree.Draining)

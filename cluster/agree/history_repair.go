@@ -33,6 +33,16 @@ func (t *topic) sameLogAt() string {
 	return ""
 }
 
+// inheritHoles lets a candidate repair the holes of a copy that it has pulled, like those of its own disk. It
+// reports whether there are any. At a cold start, the candidate is whichever relay joins first.
+func (r *Relay) inheritHoles(t *topic, c *Copy) bool {
+	if t.damage != nil || !r.isColdStart() || !hasLoss(c.Entries) {
+		return false
+	}
+	t.damage = &damage{holed: t.target()}
+	return true
+}
+
 // repairsNothing reports whether a copy that was pulled to fill holes has holes too, and no more events.
 func (t *topic) repairsNothing(from string, c *Copy) bool {
 	if !t.holed() || from != t.sameLogAt() || c.Ended != 0 {

@@ -216,7 +216,8 @@ func (r *Relay) onPulled(t *topic, from string, m Pulled) {
 	}
 	r.checkCopy(t, from, &m.Copy)
 	r.receive(t, m.Copy)
-	if c := t.cand; c.isPrefix { // choose again, without that relay
+	hasHoles := r.inheritHoles(t, &m.Copy)
+	if c := t.cand; c.isPrefix || hasHoles { // choose again, without that relay
 		c.answers[from], c.fetchFrom, c.isPrefix = Have{}, "", false
 		r.decideTakeover(t)
 		return
