@@ -31,6 +31,30 @@ func (n *Node) TopicAnywhere(ctx context.Context, topic string) (s TopicStatus, 
 	return here, true, nil
 }
 
+// PossibleOwners lists the relays in view that may own a log, in the order of [agree.Order]. It is empty for a relay
+// that is Alone, or not running yet.
+func (n *Node) PossibleOwners(log string) (names []string) {
+	select {
+	case <-n.started:
+	default:
+		return nil
+	}
+	if n.Alone {
+		return nil
+	}
+	var view []agree.Member
+	for _, m := range n.members.Alive() {
+		view = append(view, m.Member)
+	}
+	for _, m := range agree.Order(log, view) {
+		names = append(names, m.Name)
+	}
+	return names
+}
+
+// Place is [agree.Relay.Place]. It does not wait, and OwnershipChanged may call it.
+func (n *Node) Place(log, relay string) { n.enqueue(func() { n.relay.Place(n.now, log, relay) }) }
+
 func isOwnerRole(role string) bool { return role == "owner" || role == "sealed" }
 
 // topicQuestion asks for a relay's part in a topic.
@@ -51,15 +75,10 @@ const maxAsked = 4
 // answer names.
 func (n *Node) askOwner(ctx context.Context, topic, hint string) (TopicStatus, bool) {
 	alive := map[string]Member{}
-	var view []agree.Member
 	for _, m := range n.members.Alive() {
 		alive[m.Name] = m
-		view = append(view, m.Member)
 	}
-	names := []string{hint}
-	for _, m := range agree.Order(topic, view) {
-		names = append(names, m.Name)
-	}
+	names := append([]string{hint}, n.PossibleOwners(topic)...)
 	var asked []string
 	for i := 0; i < len(names) && len(asked) < maxAsked; i++ {
 		m, here := alive[names[i]]

@@ -17,7 +17,8 @@ import (
 // none, an [encoding.TextMarshaler] is its text, and all else is JSON, as the answer is. Relays of
 // other releases get the same request, so the name and both encodings must never change.
 //
-// A relay has a second to answer, not counting network latency. One that lacks the question fails it.
+// A relay has a second to answer, not counting network latency. One that lacks the question fails it,
+// with an error whose method HTTPStatus() int returns 404.
 type Question[A, R any] string
 
 // A handler answers one Question, given the text of its argument.

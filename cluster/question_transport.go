@@ -20,6 +20,12 @@ const (
 	maxAnswerBytes = 1 << 20
 )
 
+// A statusError is the status with which a relay has failed a question.
+type statusError int
+
+func (e statusError) Error() string   { return fmt.Sprintf("status %d", int(e)) }
+func (e statusError) HTTPStatus() int { return int(e) }
+
 // askPeer requests a path of a relay's links listener.
 func askPeer[T any](ctx context.Context, ls *Links, m Member, path string) (answer T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout+3*ls.roundTrip(m.Name))
@@ -35,7 +41,7 @@ func askPeer[T any](ctx context.Context, ls *Links, m Member, path string) (answ
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return answer, fmt.Errorf("status %d", resp.StatusCode)
+		return answer, statusError(resp.StatusCode)
 	}
 	return answer, json.NewDecoder(io.LimitReader(resp.Body, maxAnswerBytes)).Decode(&answer)
 }

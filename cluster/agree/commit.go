@@ -98,7 +98,7 @@ func (r *Relay) verify(t *topic) {
 // handOver when the standby should own the topic.
 func (r *Relay) ensureStandby(t *topic) {
 	o := t.own
-	if t.needsNoStandby() && r.first(t) == r.cfg.Name {
+	if t.needsNoStandby() && r.dueStandby(t) == r.cfg.Name {
 		o.alone = false // it looks for others when there is something to lose
 		t.mark(r)
 		return
@@ -178,8 +178,8 @@ func (r *Relay) ensureStandby(t *topic) {
 func (r *Relay) standbyChoices(t *topic) []string {
 	list := r.standbys(t)
 	if slices.ContainsFunc(list, r.reachable) {
-		if first := r.first(t); first != r.cfg.Name && r.self().State.Active() {
-			list = append([]string{first}, slices.DeleteFunc(slices.Clone(list), func(name string) bool { return name == first })...)
+		if due := r.dueStandby(t); due != r.cfg.Name && r.self().State.Active() {
+			list = append([]string{due}, slices.DeleteFunc(slices.Clone(list), func(name string) bool { return name == due })...)
 		}
 		return list
 	}

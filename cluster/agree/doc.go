@@ -19,7 +19,7 @@
 //
 // When relays come and go, another relay can become the first. The owner then makes that one its standby, and hands the topic over once
 // the copy is complete, so that no publisher waits for the copying (handover.go). A relay that shuts down hands its topics to their
-// standbys.
+// standbys. The owner of a feed's log chooses the next owner itself (handover_place.go).
 //
 // # How an event is committed
 //
@@ -143,7 +143,7 @@
 //
 //	relay.go topic.go message.go decision.go         what goes in and out, and the state of a topic
 //	placement.go peers.go detour.go                  who should own a topic; who is here, and how to reach them
-//	takeover.go claim.go standby.go handover.go      how a topic gets an owner and a standby
+//	takeover.go claim.go standby.go handover*.go     how a topic gets an owner and a standby
 //	review.go turns*.go                              in which order and at which pace all topics do
 //	publish.go commit.go end*.go                     how an event is committed, and how a topic ends
 //	follow*.go parent.go priority.go                 how the log comes to other relays

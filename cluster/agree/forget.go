@@ -140,6 +140,7 @@ func (r *Relay) drop(t *topic) {
 	r.turns.leaveQueue(t)
 	delete(r.backfills, t.name)
 	delete(r.skipping, t.name)
+	delete(r.placements, t.name)
 	if r.absence != nil {
 		delete(r.absence.logs, t.name)
 	}

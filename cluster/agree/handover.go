@@ -15,7 +15,7 @@ import (
 // quick, and the new owner has time to find the right one.
 func (r *Relay) handOver(t *topic) {
 	o := t.own
-	to := r.first(t)
+	to := r.destination(t)
 	if !r.self().State.Active() && slices.Contains(r.possibleOwners(t), o.standby) {
 		to = o.standby
 	}

@@ -92,6 +92,7 @@ type Relay struct {
 	endAnswers map[string][]endAnswer // by topic; kept here so that an idle topic does not pay for them
 	backfills  map[string]*backfill   // the same
 	skipping   map[string]bool        // the same: the next copy is to begin at the state
+	placements map[string]string      // the same: see Place
 
 	completeAt map[string]instant // by late topic, up to when it has all events; see Behind
 

@@ -70,6 +70,20 @@ func (n *node) owns(d Ownership) {
 	p.connect()
 }
 
+// placeFeed has each owner of the feed keep it, or hand it to any relay. After the faults they all keep it.
+func (w *world) placeFeed() {
+	for _, n := range w.nodes {
+		to := n.name
+		if !w.healing && w.rng.IntN(3) == 0 {
+			to = w.nodes[w.rng.IntN(len(w.nodes))].name
+		}
+		n.input(func() { n.r.Place(w.time(), theFeed, to) })
+	}
+	if w.origin.closed == 0 {
+		w.after(w.between(0, 2*time.Second), w.placeFeed)
+	}
+}
+
 // connect begins a pull at the cursor. Some origins repeat a few events from before it.
 func (p *puller) connect() {
 	w := p.n.w

@@ -37,6 +37,7 @@ type plan struct {
 	reuse    bool          // the origin gives some events an id that it has used before
 	fewKeys  bool          // the state cannot hold all keys and tombstones
 	feed     bool          // an origin brings events too
+	places   bool          // the feed's owner chooses the next one; see placeFeed
 	records  int           // every so many of them the feed's cursor is recorded
 	roll     bool          // nothing but a rolling restart, in which nobody may notice anything
 	trials   []trial       // one failure at a time, and nothing else
@@ -137,6 +138,7 @@ func newWorld(seed uint64) *world {
 		w.subs = append(w.subs, &subscriber{w: w, name: fmt.Sprintf("s%d", i+1), topic: topic, fresh: true, slow: i%3 == 2})
 	}
 	w.calm = calm
+	w.plan.places = w.plan.feed && !calm && seed%19 < 12
 	w.planFarEdges()
 	return w
 }
@@ -184,6 +186,9 @@ func (w *world) run() string {
 	}
 	if w.origin != nil {
 		w.after(1500*time.Millisecond, w.origin.next)
+	}
+	if w.plan.places {
+		w.after(2*time.Second, w.placeFeed)
 	}
 	if w.ender != nil {
 		w.after(w.between(3*time.Second, w.plan.length), w.ender.end)

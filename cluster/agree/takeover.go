@@ -276,6 +276,7 @@ func (r *Relay) stepDown(t *topic, newOwner string, epoch uint64, reason string)
 	ending, derived := t.own.ending, t.own.derived
 	t.role, t.up, t.feeds, t.early = follower, upstream{skipRegional: true}, nil, nil
 	t.own = nil
+	delete(r.placements, t.name)
 	r.withdraw(t, derived)
 	if ending != 0 { // the standby may not know it yet
 		r.publishEnd(t, ending)
