@@ -43,6 +43,7 @@ type plannedKeys struct {
 
 	current context.Context // ends with the plan that it has; nil = none was read yet
 	changed <-chan struct{} // of current; nil while the next plan cannot be read
+	wanted  []string        // the keys that current subscribes to
 	timer   *time.Timer
 
 	hasCompared bool // with the topic's state
@@ -168,7 +169,7 @@ func (p *pull) readPlan(ctx context.Context) error {
 		return err
 	}
 	wasIdle := k.isIdle()
-	k.current, k.changed = current, current.Done()
+	k.current, k.changed, k.wanted = current, current.Done(), wanted
 	k.Want(time.Now(), wanted, keep)
 	p.health.ExpectEvents(k.WantsKeys())
 	if k.IsIdle() != wasIdle {

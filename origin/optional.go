@@ -17,6 +17,7 @@ type optionals struct {
 	repeats  repeatingSink
 	recorder recordingSink
 	repairs  repairsSink
+	verdicts verdictLog
 	silence  silenceKeeper
 	replica  replicaStore
 	doubts   doubtingStore
@@ -34,6 +35,7 @@ func (s *Source) setUpOptionals() {
 	o.repeats, _ = s.Sink.(repeatingSink)
 	o.recorder, _ = s.Sink.(recordingSink)
 	o.repairs, _ = s.Sink.(repairsSink)
+	o.verdicts, _ = s.Log.(verdictLog)
 	o.silence, _ = s.Log.(silenceKeeper)
 	o.replica, _ = s.Store.(replicaStore)
 	o.doubts, _ = s.Store.(doubtingStore)
@@ -66,6 +68,17 @@ type recordingSink interface {
 type repairsSink interface {
 	// SetSnapshotFailure says why the SnapshotURL has not made the state whole, without secrets; "" = it has.
 	SetSnapshotFailure(failure string)
+}
+
+// A verdictLog learns whether the origin serves this process, so that another can pull instead.
+type verdictLog interface {
+	// AttemptEnded is called after an attempt that was not refused. wasServed says that the origin has served a stream,
+	// however quiet. Otherwise this side has ended the attempt before that was clear.
+	AttemptEnded(cause error, wasServed bool)
+	// OriginRefused is called when attempts at all URLs have failed because of the origin or the way to it. wait is
+	// the backoff before the next, held what is left of a Retry-After, and keys are those of the KeyPlan. The pull
+	// makes no request until it returns, and with retrySoon then waits for a second at most, or for a Retry-After.
+	OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) (retrySoon bool)
 }
 
 // A silenceKeeper is a Log that keeps the EventTimeout of a Template's topics for another Source. It takes

@@ -44,7 +44,8 @@ type pull struct {
 	repair *repair
 	isOpen bool // it counts as an open stream
 
-	wasCutShort bool // an opening has ended as replayInterrupted
+	wasCutShort     bool // an opening has ended as replayInterrupted
+	hasOriginFailed bool // the last attempt has ended with an error of its Transport
 }
 
 // newPull returns a pull whose first attempt follows a pause. silence has passed of its EventTimeout.
@@ -105,9 +106,10 @@ func (p *pull) run(ctx context.Context) error {
 		}
 		if p.blameKeys(err) {
 			p.release(client, false)
-			wait = 0
+			wait = p.reportBlame(ctx, err)
 			continue
 		}
+		verdict := p.judge(err)
 		p.endKeys()
 		p.countOpen(p.keys.isIdle())
 		var served bool
@@ -145,6 +147,7 @@ func (p *pull) run(ctx context.Context) error {
 			level = slog.LevelWarn
 		}
 		p.log.Log(ctx, level, "feed interrupted", "error", p.source.Describe(err), "resume", p.continuity.Cursor())
+		wait, _ = p.reportVerdict(ctx, verdict, err, wait)
 	}
 	return context.Cause(ctx)
 }
@@ -214,6 +217,7 @@ func reason(err error) error {
 // nil.
 func (p *pull) stream(ctx context.Context) (err error) {
 	p.caller.url, p.attempt = p.url(), continuity.Attempt{URL: p.nextURL}
+	p.hasOriginFailed = false
 	if err := p.beginKeys(ctx); err != nil {
 		return err
 	}
@@ -234,6 +238,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		if ctx.Err() == nil {
 			metrics.attempt(err)
 		}
+		p.hasOriginFailed = true
 		return err
 	}
 	defer r.Close()

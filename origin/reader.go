@@ -54,6 +54,7 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 		p.fetches.waitedFor(began.Sub(idleFrom))
 		if first, _ := p.queue.Peek(); first.err != nil {
 			p.reader.readerState = first.state
+			p.hasOriginFailed = connection.Err() == nil
 			return cmp.Or(context.Cause(connection), first.err)
 		}
 		if p.reader.ahead != nil && ctx.Err() != nil { // a successor asks the origin again
