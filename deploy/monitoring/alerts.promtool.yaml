@@ -25,6 +25,21 @@ tests:
       - {eval_time: 30m, alertname: FreshetNearlyFull}
       - {eval_time: 30m, alertname: FreshetClusterDivided}
 
+  - name: the origin refuses one relay, and another gets a new key three minutes late
+    interval: 1m
+    input_series:
+      - {series: 'freshet_feed_unreadable{job="freshet", instance="a", feed="scores"}', values: "1x20"}
+      - {series: 'freshet_feed_unreadable{job="freshet", instance="b", feed="odds"}', values: "1x3 stale"}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: FreshetFeedUnreadable}
+      - eval_time: 6m
+        alertname: FreshetFeedUnreadable
+        exp_alerts:
+          - exp_labels: {job: freshet, instance: a, feed: scores, severity: warning}
+            exp_annotations:
+              summary: a could not read the feed scores, which has moved to another relay
+              runbook: runbook.md#freshetfeedunreadable
+
   - name: viewers give up while they wait at one relay, and turn from HTTP/3 to TCP at another
     interval: 1m
     input_series:

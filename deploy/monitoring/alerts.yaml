@@ -164,6 +164,15 @@ groups:
           summary: "A feed is down at {{ $labels.instance }}: its origin is unreachable or failing, or it is not configured"
           runbook: runbook.md#freshetfeeddown
 
+      # A change of settings that reaches all relays within the five minutes does not fire it.
+      - alert: FreshetFeedUnreadable
+        expr: freshet_feed_unreadable > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not read the feed {{ $labels.feed }}, which has moved to another relay"
+          runbook: runbook.md#freshetfeedunreadable
+
       - alert: FreshetFeedSilent
         expr: freshet_feed_event_age_seconds > 1800
         for: 1m

@@ -106,6 +106,12 @@ var allFaults = []fault{
 	{"freshet-feedless", []string{"FreshetFeedDown", "FreshetFeedSilent"}, func(s *scene) []string {
 		return []string{s.relay("-feed", "http://127.0.0.1:1/none=none").URL("admin")}
 	}},
+	{"freshet-unreadable", []string{"FreshetFeedUnreadable"}, func(s *scene) []string {
+		origin := s.relay().URL("plain")
+		wrong := s.member("r1", "", "-feed", origin+"/none=scores") // r1 ranks first for this feed
+		s.member("r0", wrong.URL("gossip"), "-feed", origin+"/events/scores=scores")
+		return []string{wrong.URL("admin")}
+	}},
 	{"freshet-divided", []string{"FreshetClusterDivided"}, func(s *scene) []string {
 		return []string{s.member("one", "").URL("admin"), s.member("other", "").URL("admin")}
 	}},

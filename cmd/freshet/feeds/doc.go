@@ -7,6 +7,8 @@
 //	steady.go           feeds of one topic or of a prefix, which are pulled all the time
 //	steady_record.go    what such a feed stores for its successor
 //	steady_restore.go   how it clears the marks of a restore
+//	placement*.go       when such a feed moves to another relay
+//	probe*.go           how that relay tries the origin first
 //	template.go         topics that are pulled while somebody subscribes: at their owner
 //	template_follow.go  the same at the relays with the subscribers
 //	template_pull.go    one pull of such a topic

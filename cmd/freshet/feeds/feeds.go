@@ -40,6 +40,7 @@ type Feeds struct {
 
 	configured atomic.Pointer[configured]    // replaced by a reload
 	views      atomic.Pointer[[]config.View] // likewise
+	readyAt    atomic.Pointer[time.Time]     // nil = the relay is not ready yet
 	outages    outages
 	resumed    chan struct{} // see OutagesResumed
 	throttles  throttles
@@ -112,6 +113,8 @@ func (f *Feeds) Join(n *cluster.Node, r *relay.Relay) error {
 	outagesQuestion.Handle(n, f.outages.answer)
 	knownOutagesQuestion.Handle(n, f.answerKnownOutages)
 	configuredQuestion.Handle(n, f.answerConfigured)
+	fitnessQuestion.Handle(n, f.answerFitness)
+	probeQuestion.Handle(n, f.answerProbe)
 	throttlesQuestion.Handle(n, func(_ context.Context, theirs waits) (waits, error) { return f.mergeWaits(theirs), nil })
 	f.templates.learnWaits = sync.OnceFunc(func() { f.exchangeWaits(context.Background()) })
 	watchedQuestion.Handle(n, f.templates.watchedFor)
@@ -149,6 +152,8 @@ func (f *Feeds) Run(ctx context.Context) {
 	if !node.Alone {
 		f.pulls.Go(func() { watchOwners(ctx, node, topics) })
 		f.pulls.Go(func() { f.watchUnconfigured(ctx, node) })
+		f.pulls.Go(func() { f.noteReady(ctx, node) })
+		f.pulls.Go(func() { f.placeFeeds(ctx, node) })
 		f.pulls.Go(func() { f.spreadWaits(ctx) })
 	}
 	f.templates.run(ctx)
@@ -248,6 +253,12 @@ func (f *Feeds) steadyFeed(log string) *steadyFeed {
 	return feed
 }
 
+func (f *Feeds) steadyFeeds() []*steadyFeed {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Collect(maps.Values(f.steady))
+}
+
 // ownershipChanged is a callback of cluster.Node. The owner of a steady feed's log pulls the feed, and the owner of a
 // template's topic pulls the topic.
 func (f *Feeds) ownershipChanged(topic string, owner bool, epoch uint64) {
@@ -256,6 +267,7 @@ func (f *Feeds) ownershipChanged(topic string, owner bool, epoch uint64) {
 	case isFeed && isRenewal:
 		f.steadyFeed(topic).renew(epoch)
 	case isFeed:
+		f.steadyFeed(topic).standing.setOwner(owner)
 		f.steadyFeed(topic).charge(epoch)
 	case cluster.IsTopic(topic) && isRenewal:
 		f.templates.renew(sse.TopicOfLog(topic), epoch)

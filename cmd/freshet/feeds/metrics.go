@@ -8,6 +8,7 @@ type metrics struct {
 	topics       prometheus.Gauge
 	takeovers    prometheus.Counter
 	unconfigured prometheus.Gauge
+	unreadable   *prometheus.GaugeVec
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -24,9 +25,12 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		unconfigured: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "freshet_feeds_unconfigured", Help: "Feeds that nobody pulls: this relay is in charge, and only others have them in their configuration.",
 		}),
+		unreadable: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "freshet_feed_unreadable", Help: "1 for a feed that has moved to another relay because this one could not read it.",
+		}, []string{"feed"}),
 	}
 	if r != nil {
-		r.MustRegister(m.pulled, m.topics, m.takeovers, m.unconfigured)
+		r.MustRegister(m.pulled, m.topics, m.takeovers, m.unconfigured, m.unreadable)
 	}
 	return m
 }

@@ -35,6 +35,12 @@ var (
 		Watched(ctx context.Context, prefix string) ([]string, error)
 	} = index{}
 
+	_ = []interface {
+		origin.Log
+		AttemptEnded(cause error, wasServed bool)
+		OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) bool
+	}{(*steadyFeed)(nil), (*probeSink)(nil)}
+
 	_ interface{ Replays(ctx context.Context) } = (*steadyFeed)(nil)
 
 	_ interface {

@@ -1,6 +1,7 @@
 package feeds
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -52,7 +53,9 @@ type steadyFeed struct {
 	metrics  *metrics
 	log      *slog.Logger
 
-	pulled atomic.Pointer[origin.Source] // the source that is pulled now; nil = none
+	pulled   atomic.Pointer[origin.Source] // the source that is pulled now; nil = none
+	probe    atomic.Pointer[probeRun]      // the newest at this relay; nil = none
+	standing standing
 
 	hold *cluster.Hold // gives the feed's log an owner while there is a source; owned by the caller of use
 
@@ -104,6 +107,10 @@ func newSteadyFeed(all *Feeds, n steadyNode, log string) *steadyFeed {
 		topic: log, all: all, node: n, topics: all.relay.Topics(), idle: all.idle, refresh: max(all.age/3, time.Second), metrics: all.metrics,
 		log: all.log.With("feed", strings.TrimPrefix(log, feedLog)), changed: make(chan struct{}), running: make(chan struct{}, 1),
 	}
+	f.standing = standing{
+		place: func(to string) { all.states.node.Place(log, cmp.Or(to, all.states.node.Name)) },
+		log:   f.log, blames: all.metrics.unreadable, feed: strings.TrimPrefix(log, feedLog),
+	}
 	f.index = index{all, log}
 	f.throttle = all.throttles.of(strings.TrimPrefix(log, feedLog))
 	commit := func(ctx context.Context, topic string, events []ringbuf.Entry, gap bool) (string, error) {
@@ -116,7 +123,7 @@ func newSteadyFeed(all *Feeds, n steadyNode, log string) *steadyFeed {
 // connect makes the feed the Sink of a source, and checks the source.
 func (f *steadyFeed) connect(source *origin.Source) error {
 	source.Sink, source.Log, source.Store, source.Journal, source.Throttle = f, f, f.store, f, f.throttle
-	source.Health = func(_ string, err error) { f.outages.noteHealth(err, scopesOf(source)...) }
+	source.Health = func(_ string, err error) { f.noteHealth(source, err) }
 	source.Bookmarked = func(b origin.Bookmark) {
 		reached := f.reached.advance(b, source.Backlog.Load())
 		f.reached = reached
@@ -135,6 +142,7 @@ func (f *steadyFeed) use(source *origin.Source) {
 	if source == before {
 		return
 	}
+	f.standing.acquit()
 	f.change(func() {
 		f.source = source
 		if f.stop != nil {
@@ -230,6 +238,8 @@ func (f *steadyFeed) pullUnder(ctx context.Context, stop context.CancelFunc, ten
 	stopKeys := f.followKeys(ctx, source)
 	defer stopKeys()
 
+	f.probe.Load().end()
+	f.standing.beginPull()
 	over := make(chan struct{})
 	var recording sync.WaitGroup
 	recording.Go(func() { f.recordMoves(ctx, &records, over) })

@@ -2,7 +2,6 @@ package feeds
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -49,9 +48,7 @@ func (f *Feeds) watchUnconfigured(ctx context.Context, n *cluster.Node) {
 }
 
 func (f *Feeds) unconfigured(ctx context.Context, n *cluster.Node) map[string][]scope {
-	f.mu.Lock()
-	feeds := slices.Collect(maps.Values(f.steady))
-	f.mu.Unlock()
+	feeds := f.steadyFeeds()
 	if !slices.ContainsFunc(feeds, (*steadyFeed).lacksSource) {
 		return nil
 	}

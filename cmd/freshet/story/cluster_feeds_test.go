@@ -49,7 +49,7 @@ func TestClusterFeedOwnerKilledWithoutAnID(t *testing.T) {
 		o := newFeedOrigin(t, 50)
 		o.rest()
 		s := newClusterStage(t, 3, scores(o))
-		time.Sleep(5 * time.Second) // the feed comes to the relay that ranks first
+		time.Sleep(5 * time.Second) // the feed has recorded its connection
 		watchers := s.subscribers("match", s.members)
 		first := s.member(o.awaitPuller())
 		gapsBefore := 0.0
@@ -133,6 +133,9 @@ func TestClusterFeedMoves(t *testing.T) {
 			}
 		}
 		newcomer := s.join(name, scores(o))
+		o.rest()
+		time.Sleep(homecoming - 10*time.Second)
+		o.change(func() { o.rests = false })
 		o.awaitPuller("r1", "r2")
 		o.awaitMore(50, watchers)
 		newcomer.leave()
@@ -146,30 +149,44 @@ func TestClusterFeedMoves(t *testing.T) {
 	})
 }
 
-// The feed moves to a relay that waits for cluster.expect, and cannot commit. Viewers at a ready relay are told.
+// A drain gives the feed to a relay that waits for cluster.expect, and cannot commit. The feed goes on to a ready
+// relay. If that lacks it, viewers are told.
 func TestClusterFeedAtARelayThatIsNotReady(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		o := newFeedOrigin(t, 20)
-		s := newClusterStage(t, 3, scores(o), func(c *config.Config) { c.Cluster.Expect = 3 })
-		s.awaitCounted("freshet_feeds_pulled", 1)
-		time.Sleep(5 * time.Second) // the feed has reached its place
-		first := s.member(o.awaitPuller())
-		ready, absent := s.others(first)[0], s.others(first)[1]
-		watchers := s.subscribers("match", []*member{ready})
-		absent.leave()
-		first.leave()
-		o.awaitPuller(first.name, absent.name)
-		o.awaitMore(10, watchers)
+	t.Parallel()
+	for name, hasHeir := range map[string]bool{"it moves on": true, "it is down": false} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				o := newFeedOrigin(t, 20)
+				feed := func(c *config.Config) {
+					if c.Cluster.Name != "r3" || hasHeir {
+						o.feed(c, config.Feed{Name: ownedByR1("scores"), Topic: "match"})
+					}
+				}
+				s := newClusterStage(t, 0)
+				leaving, ready := s.join("r2", feed), s.join("r3", feed)
+				watchers := s.subscribers("match", []*member{ready})
+				var starting sync.WaitGroup
+				starting.Go(s.add("r1", feed, func(c *config.Config) { c.Cluster.Expect = 4 }).start)
+				time.Sleep(6 * time.Second) // it becomes the standby
+				o.awaitMore(10, watchers)
 
-		var starting sync.WaitGroup
-		starting.Go(first.start)
-		watchers[0].awaitDown()
-		absent.restart()
-		starting.Wait()
-		watchers[0].awaitUp()
-		o.awaitMore(10, watchers)
-		o.wantAll(o.rest(), watchers)
-	})
+				leaving.leave()
+				if hasHeir {
+					o.awaitPuller("r1", "r2")
+					o.awaitMore(10, watchers)
+				} else {
+					watchers[0].awaitDown()
+				}
+				leaving.restart()
+				s.join("r4", feed)
+				starting.Wait()
+				watchers[0].awaitUp()
+				o.awaitMore(40, watchers)
+				o.wantAll(o.rest(), watchers)
+				s.wantSum("freshet_feed_unreadable", 0)
+			})
+		})
+	}
 }
 
 // The relay that pulls falls silent, and comes back when another has gone on: what it has pulled meanwhile is known.
@@ -238,10 +255,15 @@ func TestClusterFeedTwo(t *testing.T) {
 func (s *clusterStage) awaitCounted(metric string, want float64) {
 	s.t.Helper()
 	eventually(s.t, fmt.Sprint(metric, " is ", want, " over all relays"), func() (string, bool) {
-		sum := 0.0
-		for _, m := range s.running() {
-			sum += m.count(metric)
-		}
+		sum := s.sum(metric)
 		return fmt.Sprint(sum), sum == want
 	})
+}
+
+// sum adds up a metric over the relays that run.
+func (s *clusterStage) sum(metric string) (sum float64) {
+	for _, m := range s.running() {
+		sum += m.count(metric)
+	}
+	return sum
 }

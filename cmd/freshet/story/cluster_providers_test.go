@@ -99,7 +99,7 @@ func TestClusterProviderFailover(t *testing.T) {
 			}
 		})
 	}
-	s := newClusterStage(t, 3, withFeeds(t, feeds...))
+	s := newStageFromR1(t, withFeeds(t, feeds...))
 	puller, edge := s.member("r1"), s.member("r2")
 	eventually(t, "r1 pulls all", func() (string, bool) { return "", int(puller.count("freshet_feeds_pulled")) == len(feeds) })
 	for _, tr := range transports { // a feed that has moved to r1 before its first id begins with a gap
@@ -167,7 +167,7 @@ func TestClusterProviderPartition(t *testing.T) {
 		}))
 		t.Cleanup(server.Close)
 		topics, name := []string{"a", "b", "c", "d"}, ownedByR1("prices")
-		s := newClusterStage(t, 3, withFeeds(t, fmt.Sprintf(`name: %s, url: %q, format: json, retry: 50ms, topic: [a, b, c, d], event_key: k`, name, server.URL)))
+		s := newStageFromR1(t, withFeeds(t, fmt.Sprintf(`name: %s, url: %q, format: json, retry: 50ms, topic: [a, b, c, d], event_key: k`, name, server.URL)))
 		eventually(t, "r1 pulls", func() (string, bool) { return "", s.member("r1").count("freshet_origin_open_streams") == 1 })
 		messages <- `{"n":1}`
 		var near, far []recording
@@ -190,7 +190,7 @@ func TestClusterProviderPartition(t *testing.T) {
 	})
 }
 
-// Outages reach an edge that has no feeds: a refused login, a feed that its owner lacks, and the
+// Outages reach an edge that has no feeds: a refused login, a feed that all hubs lack, and the
 // edge's own isolation.
 func TestClusterSourceStatus(t *testing.T) {
 	if testing.Short() {
@@ -210,17 +210,18 @@ func TestClusterSourceStatus(t *testing.T) {
 			fmt.Sprintf(`url: %q, poll: 500ms, topic: lacked, name: %s`, server.URL, ownedByR1("lacked")))
 		s := newClusterStage(t, 4, both, func(c *config.Config) {
 			switch c.Cluster.Name {
-			case "r1":
-				c.Feeds = c.Feeds[:1]
+			case "r1", "r2":
+				c.Feeds, c.Cluster.Role = c.Feeds[:1], "hub"
 			case "r3", "r4":
 				c.Feeds, c.Cluster.Role = nil, "edge"
 			}
 		})
+		noHub := s.join("r5", both)
 		const down, up = `"status":"down"`, `"status":"up"`
 		edge := s.member("r3")
 		refused, lacked, healthy := recordStream(t, edge, "p/1"), recordStream(t, edge, "lacked"), recordStream(t, edge, "other")
 		isolated := recordStream(t, s.member("r4"), "other")
-		s.net.Partition([]string{"r1", "r2", "r3"}, []string{"r4"})
+		s.net.Partition([]string{"r1", "r2", "r3", "r5"}, []string{"r4"})
 		refused.await(down)
 		recordStream(t, edge, "p/2").await(down)
 		isolated.await(down)
@@ -236,7 +237,7 @@ func TestClusterSourceStatus(t *testing.T) {
 			eventually(t, "the gauge", func() (string, bool) { return "", s.member("r1").count("freshet_feeds_unconfigured") == want })
 		}
 		unconfigured(1)
-		s.member("r2").leave() // now no relay has the feed
+		noHub.leave() // now no relay has the feed
 		unconfigured(0)
 	})
 }

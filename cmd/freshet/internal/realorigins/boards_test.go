@@ -28,7 +28,6 @@ func TestBoardsRepairThemselves(t *testing.T) {
 			must(t, os.WriteFile(origin.database(), []byte(`[{"match":"finished"}]`), 0o600))
 			m := newMatchday(t, origin, settings)
 			m.scores["finished"] = `{"match":"finished"}`
-			await(t, "the feed has moved to r1, which ranks first", func() bool { return pullsTheFeed(t, m.other) })
 			m.changeDuring("restart", func() { m.origin.run(t) })
 			m.changeDuring("outage", func() {})
 			m.leaveThePuller()

@@ -149,10 +149,6 @@ func (m *matchday) settle() {
 
 func (m *matchday) play(want outcomes, history int) {
 	m.replays = want.reconnect == exact
-	if !m.replays { // a later rebalance would be an unplanned failover; see killPuller
-		await(m.t, "the feed has moved to r1, which ranks first", func() bool { return pullsTheFeed(m.t, m.other) })
-		m.awaitStream()
-	}
 	nothing := func() {}
 	m.outage("reconnect", want.reconnect, nothing, nothing)
 	m.leaveThePuller()

@@ -99,7 +99,8 @@ func get(t *testing.T, address string) []byte {
 	return body
 }
 
-// startRelays starts a cluster of two that has a feed.
+// startRelays starts a cluster of two that has a feed. It begins with r1, which ranks first for the feed: a later
+// move would be an unplanned failover.
 func startRelays(t *testing.T, feed string) (relays [2]*child.Process) {
 	addresses := freeAddresses(t, 4)
 	for i := range relays {
@@ -107,7 +108,7 @@ func startRelays(t *testing.T, feed string) (relays [2]*child.Process) {
 listen: {public: "off", plain: "127.0.0.1:0", admin: "127.0.0.1:0"}
 cluster: {name: r%d, gossip: %q, links: %q, join: [%q], expect: %d}
 feeds: [%s]`
-		file := writeFile(t, fmt.Sprintf(form, i, addresses[i], addresses[2+i], addresses[0], i+1, feed))
+		file := writeFile(t, fmt.Sprintf(form, 1-i, addresses[i], addresses[2+i], addresses[0], i+1, feed))
 		cmd, log := freshet(t, "run", "-until-stdin-ends", "-dev", "-config", file), child.NewTranscript()
 		cmd.Stderr = log
 		relay, err := child.Start(cmd)
@@ -116,7 +117,7 @@ feeds: [%s]`
 		t.Cleanup(func() {
 			_ = relay.Kill() // it may have ended
 			if t.Failed() {
-				t.Logf("relay r%d:\n%s", i, log)
+				t.Logf("relay r%d:\n%s", 1-i, log)
 			}
 		})
 	}

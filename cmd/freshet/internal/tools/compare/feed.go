@@ -68,12 +68,14 @@ func feedBesidePublisher(t *trial, topics, keys int, label string) {
 // awaitFeedReader waits until the relay that should own the feed reads it, and returns its plain address.
 // Another may read it while the cluster forms, and the events that are sent during its move would be missing.
 func (t *trial) awaitFeedReader() (plain string) {
-	t.check(awaitTrue(t.ctx, "the feed at its owner", func() bool {
+	const moveAfter = 2 * time.Minute // so long that relay must have been ready
+	t.check(measure.Await(t.ctx, "the feed at its owner", 1, 200*time.Millisecond, moveAfter+stallLimit, func() int64 {
 		i := slices.IndexFunc(t.server.adminURLs, t.keepsFeed)
-		if i >= 0 {
-			plain = t.server.plains[i]
+		if i < 0 {
+			return 0
 		}
-		return i >= 0
+		plain = t.server.plains[i]
+		return 1
 	}))
 	return plain
 }

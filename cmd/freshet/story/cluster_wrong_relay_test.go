@@ -1,0 +1,400 @@
+package story
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"freshet/cluster/agree"
+	"freshet/cmd/freshet/config"
+	"freshet/origin/sse"
+)
+
+const (
+	// homecoming is after how long a feed has reached a relay that is ready, and first in its order.
+	homecoming = 2*time.Minute + 5*time.Second
+	// recovery is how soon after a refusal pages must be current.
+	recovery = 30 * time.Second
+)
+
+var threeRelays = []string{"r1", "r2", "r3"}
+
+// newStageFromR1 starts three relays. All feeds begin at r1, so those whose home it is stay there.
+func newStageFromR1(t *testing.T, set ...func(*config.Config)) *clusterStage {
+	s := newClusterStage(t, 1, set...)
+	s.join("r2", set...)
+	s.join("r3", set...)
+	s.awaitMembers(3)
+	return s
+}
+
+// A tally is what a viewer of a pickyOrigin has got.
+type tally struct {
+	newest, jumps, gaps int
+	marks               []string // "down" and "up"
+}
+
+func (r recording) tally() (got tally) {
+	for e := range sse.NewReader(strings.NewReader(r.String())).All() {
+		var n int
+		_, err := fmt.Sscanf(string(e.Data), `{"k":"a","n":%d}`, &n)
+		switch {
+		case err == nil:
+			if got.newest != 0 && n != got.newest+1 {
+				got.jumps++
+			}
+			got.newest = n
+		case e.Type == sse.TypeGap:
+			got.gaps++
+		case e.Type == sse.TypeSource && strings.Contains(string(e.Data), `"down"`):
+			got.marks = append(got.marks, "down")
+		case e.Type == sse.TypeSource:
+			got.marks = append(got.marks, "up")
+		}
+	}
+	return got
+}
+
+func (r recording) wantCurrent(o *pickyOrigin) tally {
+	r.t.Helper()
+	got := r.tally()
+	if got.newest < o.newest()-2 || len(got.marks)%2 != 0 {
+		r.t.Fatalf("the origin is at %d, and the viewer has %+v", o.newest(), got)
+	}
+	return got
+}
+
+func (r recording) wantWhole(o *pickyOrigin) {
+	r.t.Helper()
+	if got := r.wantCurrent(o); got.jumps+got.gaps > 0 {
+		r.t.Errorf("want each event once, and no gap: %+v", got)
+	}
+}
+
+func (s *clusterStage) wantSum(metric string, want float64) {
+	s.t.Helper()
+	if got := s.sum(metric); got != want {
+		s.t.Errorf("%s is %v over all relays, want %v", metric, got, want)
+	}
+}
+
+func (s *clusterStage) wantNoMove() {
+	s.t.Helper()
+	s.wantSum("freshet_feed_takeovers_total", 0)
+	s.wantSum("freshet_feed_unreadable", 0)
+}
+
+// Both sides of a feed's placement: it leaves a relay that is wrong, and nothing else makes it move needlessly.
+func TestWrongRelay(t *testing.T) {
+	t.Parallel()
+	for _, story := range []struct {
+		name   string
+		isLong bool
+		tell   func(*testing.T, *pickyOrigin)
+	}{
+		{"each is refused in turn", false, eachRefusedInTurn},
+		{"a dropped connection", true, refusedAtR1("sse", "", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })},
+		{"a stream that ends at once", true, refusedAtR1("sse", "", streaming("data: welcome\n\n", false))},
+		{"the provider's error", true, refusedAtR1("sse", `, fail: {error: key}`, streaming("data: {\"error\":\"key\"}\n\n", false))},
+		{"a socket with demand", true, refusedAtR1("ws", `, demand: {subscribe: ., unsubscribe: ., allow: a}`, answering(403))},
+		{"a poll with demand", true, refusedAtR1("poll", `, demand: {allow: a}`, answering(403))},
+		{"two are refused", true, twoRefused},
+		{"no return before a restart", true, noReturnBeforeRestart},
+		{"the stand-in is refused", false, standInRefused},
+		{"a crash loop", true, crashLoop},
+		{"down for all for 20 s", false, downForAll(20*time.Second, 0)},
+		{"down for all for 20 s, and repeats", true, downForAll(20*time.Second, 1000)},
+		{"down for all for half an hour, and repeats", true, downForAll(30*time.Minute, 1000)},
+		{"back just before the probe", false, backBeforeProbe},
+		{"back for all but one", true, backForAllButOne},
+		{"Retry-After", true, retryAfterBindsProbes},
+		{"only probes are served", true, onlyProbesServed},
+		{"quiet", true, servedAtR1(", event_timeout: 1s", streaming("", true))},
+		{"idle", false, servedAtR1(", idle_timeout: 1s", streaming("", true))},
+		{"unmapped", true, servedAtR1(", idle_timeout: 3s, unmapped_timeout: 1s", streaming("data: {}\n\n", true))},
+		{"30 feeds", true, thirtyFeedsSpread},
+		{"a feed is added and removed", false, addedRelayByRelay},
+	} {
+		t.Run(story.name, func(t *testing.T) {
+			if story.isLong && testing.Short() {
+				t.Skip("takes long")
+			}
+			inVirtualTime(t, func(t *testing.T) { story.tell(t, newPickyOrigin(t)) })
+		})
+	}
+	t.Run("a new key in a mixed cluster", newKeyInMixedCluster)
+}
+
+// The main job, with each kind of feed.
+func eachRefusedInTurn(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse"), o.settings("ws"), o.settings("poll")))
+	viewers := map[string]recording{}
+	for i, topic := range []string{"sse", "ws", "poll"} {
+		viewers[topic] = recordStream(t, s.members[i], topic)
+	}
+	time.Sleep(15 * time.Second)
+	for _, m := range s.members {
+		had := m.count("freshet_feeds_pulled")
+		o.treat(answering(http.StatusForbidden), m.name)
+		time.Sleep(recovery)
+		for _, viewer := range viewers {
+			viewer.wantCurrent(o)
+		}
+		if blamed := m.count("freshet_feed_unreadable"); blamed != had {
+			t.Errorf("%s has read %v feeds, and reports %v as unreadable", m.name, had, blamed)
+		}
+		o.treat(nil, m.name)
+	}
+	viewers["sse"].wantWhole(o)
+	if got := viewers["ws"].tally(); got.gaps != got.jumps || got.gaps == 0 {
+		t.Errorf("want one gap for each loss of the WebSocket: %+v", got)
+	}
+	o.wantNoOverlaps()
+}
+
+func refusedAtR1(transport, settings string, fault http.HandlerFunc) func(*testing.T, *pickyOrigin) {
+	return func(t *testing.T, o *pickyOrigin) {
+		feed := strings.Replace(o.settings(transport), "/poll", "/poll?keys={keys}", 1) + settings
+		s := newStageFromR1(t, o.feeds(feed))
+		viewer := recordStream(t, s.member("r3"), transport+"?keys=a")
+		time.Sleep(15 * time.Second)
+		o.treat(fault, "r1")
+		time.Sleep(recovery)
+		viewer.wantCurrent(o)
+		s.wantSum("freshet_feed_takeovers_total", 1)
+		o.wantNoOverlaps()
+	}
+}
+
+func twoRefused(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	viewer := recordStream(t, s.member("r1"), "sse")
+	time.Sleep(15 * time.Second)
+	order := feedOrder(ownedByR1("sse"), threeRelays)
+	o.treat(answering(http.StatusUnauthorized), order[0].Name, order[1].Name)
+	time.Sleep(recovery)
+	viewer.wantWhole(o)
+	s.wantSum("freshet_feed_takeovers_total", 1)
+}
+
+func noReturnBeforeRestart(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	home, viewer := s.member("r1"), recordStream(t, s.member("r3"), "sse")
+	time.Sleep(15 * time.Second)
+	o.treat(answering(http.StatusForbidden), "r1")
+	time.Sleep(recovery)
+	o.treat(nil, "r1")
+	moved := time.Now()
+	time.Sleep(homecoming)
+	s.wantSum("freshet_feed_unreadable", 1)
+	home.leave()
+	home.restart()
+	time.Sleep(115 * time.Second)
+	if early := o.visitsSince(moved, "/sse", "r1"); len(early) > 0 {
+		t.Errorf("r1 has called the origin too early: %+v", early)
+	}
+	time.Sleep(10 * time.Second)
+	if reader := o.reader("/sse"); reader != "r1" {
+		t.Errorf("%s reads the feed, want r1", reader)
+	}
+	s.wantSum("freshet_feed_unreadable", 0)
+	viewer.wantWhole(o)
+}
+
+// The only relay that can read the feed restarts. The feed waits neither for two minutes nor for a probe.
+func standInRefused(t *testing.T, o *pickyOrigin) {
+	o.treat(answering(http.StatusForbidden), "r2", "r3")
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	viewer := recordStream(t, s.member("r3"), "sse")
+	time.Sleep(5 * time.Second)
+	s.member("r1").leave()
+	time.Sleep(40 * time.Second)
+	s.member("r1").restart()
+	time.Sleep(5 * time.Second)
+	viewer.wantWhole(o)
+}
+
+func crashLoop(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("ws")))
+	viewer := recordStream(t, s.member("r3"), "ws")
+	for range 6 {
+		time.Sleep(25 * time.Second)
+		s.member("r1").kill()
+		time.Sleep(time.Second)
+		s.member("r1").restart()
+	}
+	if got := viewer.wantCurrent(o); got.gaps != 1 {
+		t.Errorf("want one gap, as if r1 had stayed dead: %+v", got)
+	}
+}
+
+func downForAll(outage time.Duration, repeats int) func(*testing.T, *pickyOrigin) {
+	return func(t *testing.T, o *pickyOrigin) {
+		o.repeats = repeats
+		withLogin := strings.Replace(o.settings("sse"), "/sse", "/sse?t={login.token}", 1) + fmt.Sprintf(", login: {url: %q}", o.url+"/login")
+		s := newStageFromR1(t, o.feeds(withLogin, o.settings("ws")))
+		replayed, live := recordStream(t, s.member("r2"), "sse"), recordStream(t, s.member("r3"), "ws")
+		time.Sleep(15 * time.Second)
+		began := time.Now()
+		o.treat(answering(http.StatusServiceUnavailable), threeRelays...)
+		for time.Since(began) < outage {
+			time.Sleep(20 * time.Second)
+			if down := s.member("r1").count("freshet_feed_outages"); down != 2 {
+				t.Fatalf("after %v, r1 reports %v outages, which restarts FreshetFeedDown", time.Since(began), down)
+			}
+			if probes := o.visitsSince(time.Now().Add(-10*time.Minute), "/sse", "r2", "r3"); len(probes) == 0 || len(probes) > 6 {
+				t.Fatalf("%d probes in ten minutes, want 1 to 6", len(probes))
+			}
+		}
+		if logins, attempts := len(o.visitsSince(began, "/login", "")), len(o.visitsSince(began, "/sse", threeRelays...)); logins > attempts {
+			t.Errorf("%d logins for %d attempts", logins, attempts)
+		}
+		o.treat(nil, threeRelays...)
+		time.Sleep(32 * time.Second) // the longest backoff, and an event
+		replayed.wantWhole(o)
+		if got := live.wantCurrent(o); got.gaps != 1 || !slices.Equal(got.marks, []string{"down", "up"}) {
+			t.Errorf("want one gap and one mark: %+v", got)
+		}
+		s.wantNoMove()
+		o.wantNoOverlaps()
+	}
+}
+
+func backBeforeProbe(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	viewer := recordStream(t, s.member("r2"), "sse")
+	time.Sleep(15 * time.Second)
+	o.treat(answering(http.StatusBadGateway), "r1")
+	eventually(t, "a probe", func() (string, bool) { return "none", o.reader("/sse") != "r1" })
+	o.treat(nil, "r1")
+	time.Sleep(6 * time.Second)
+	viewer.wantWhole(o)
+	s.wantNoMove()
+	o.wantNoOverlaps()
+}
+
+func backForAllButOne(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	viewer := recordStream(t, s.member("r2"), "sse")
+	time.Sleep(15 * time.Second)
+	o.treat(answering(http.StatusBadGateway), threeRelays...)
+	time.Sleep(5 * time.Minute)
+	o.treat(answering(http.StatusForbidden), "r1")
+	o.treat(nil, "r2", "r3")
+	back := time.Now()
+	eventually(t, "a refusal", func() (string, bool) { return "none", len(o.visitsSince(back, "/sse", "r1")) > 0 })
+	time.Sleep(recovery)
+	viewer.wantWhole(o)
+}
+
+func retryAfterBindsProbes(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	time.Sleep(15 * time.Second)
+	began := time.Now()
+	o.treat(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "40")
+		w.WriteHeader(http.StatusTooManyRequests)
+	}, threeRelays...)
+	time.Sleep(5 * time.Minute)
+	visits := o.visitsSince(began, "/sse", threeRelays...)
+	for i := 1; i < len(visits); i++ {
+		if pause := visits[i].at.Sub(visits[i-1].at); pause < 40*time.Second || pause > 41*time.Second {
+			t.Errorf("%s has come %v after %s, want 40 s", visits[i].relay, pause, visits[i-1].relay)
+		}
+	}
+	if len(o.visitsSince(began, "/sse", "r2", "r3")) == 0 {
+		t.Error("no other relay has tried the origin")
+	}
+	s.wantNoMove()
+}
+
+// Whichever relay has the feed is refused. It goes round once at most.
+func onlyProbesServed(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	o.treat(func(w http.ResponseWriter, r *http.Request) {
+		if s.member(r.Header.Get("Relay")).count("freshet_feeds_pulled") > 0 {
+			w.WriteHeader(http.StatusForbidden)
+		} else {
+			streaming("", true)(w, r)
+		}
+	}, threeRelays...)
+	time.Sleep(5 * time.Minute)
+	if moves := s.sum("freshet_feed_takeovers_total"); moves == 0 || moves > 3 {
+		t.Errorf("%v moves, want 1 to 3", moves)
+	}
+	s.wantSum("freshet_feed_outages", 1)
+}
+
+// The feed is down at r1, though its connections are accepted.
+func servedAtR1(settings string, fault http.HandlerFunc) func(*testing.T, *pickyOrigin) {
+	return func(t *testing.T, o *pickyOrigin) {
+		s := newStageFromR1(t, o.feeds(o.settings("sse")+settings))
+		o.treat(fault, "r1")
+		time.Sleep(time.Minute)
+		s.wantSum("freshet_feed_outages", 1)
+		if probes := o.visitsSince(o.began, "/sse", "r2", "r3"); len(probes) > 0 {
+			t.Errorf("other relays have called the origin: %+v", probes)
+		}
+	}
+}
+
+func feedOrder(feed string, relays []string) []agree.Member {
+	var members []agree.Member
+	for _, name := range relays {
+		members = append(members, agree.Member{Name: name, State: agree.Ready})
+	}
+	return agree.Order("feed:"+feed, members)
+}
+
+func thirtyFeedsSpread(t *testing.T, o *pickyOrigin) {
+	var settings []string
+	for i := range 30 {
+		settings = append(settings, fmt.Sprintf(`url: "%s/sse/t%d", topic: t%[2]d`, o.url, i))
+	}
+	feeds := o.feeds(settings...)
+	s := newClusterStage(t, 3, feeds)
+	wantSpread := func(after string) {
+		time.Sleep(homecoming)
+		for i := range settings {
+			name := fmt.Sprint("t", i)
+			if got, want := o.reader("/sse/"+name), feedOrder(name, names(s.running()))[0].Name; got != want {
+				t.Errorf("after %s, %s reads %s, want %s", after, got, name, want)
+			}
+		}
+	}
+	for _, m := range s.all() {
+		m.leave()
+		m.restart()
+	}
+	wantSpread("a rolling restart")
+	s.join("r4", feeds)
+	s.join("r5", feeds)
+	wantSpread("two relays were added")
+	s.wantSum("freshet_feed_unreadable", 0)
+}
+
+// The feed's home never has it.
+func addedRelayByRelay(t *testing.T, o *pickyOrigin) {
+	s := newClusterStage(t, 3)
+	viewer := recordStream(t, s.member("r1"), "sse")
+	roll := func(set ...func(*config.Config)) {
+		for _, m := range s.others(s.member("r1")) {
+			m.leave()
+			m.set = set
+			m.restart()
+			time.Sleep(15 * time.Second)
+		}
+	}
+	roll(o.feeds(o.settings("sse")))
+	viewer.wantWhole(o)
+	if blamed := s.member("r1").count("freshet_feed_unreadable"); blamed != 1 {
+		t.Errorf("r1 reports %v feeds as unreadable, want 1", blamed)
+	}
+	roll()
+	for _, metric := range []string{"freshet_feed_unreadable", "freshet_feeds_unconfigured", "freshet_feed_outages"} {
+		s.wantSum(metric, 0)
+	}
+}
