@@ -24,6 +24,7 @@ import (
 // With from=state, a client gets each key's newest event, removals included, at its start and after a gap. For that
 // the Feed keeps up to 100,000 keys and 32 MiB beyond its log, until their topic ends. Then it evicts the oldest
 // removals, and then the oldest values, with a warning to slog's default logger if a client has asked for the state.
+// The state of a topic that has lost values ends with a freshet.gap, so that a relay marks it partial.
 //
 // Middleware must pass Flush on, or have Unwrap: see http.ResponseController. Otherwise the response is a 500.
 //

@@ -3,6 +3,7 @@ package origin
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -58,15 +59,37 @@ func (s *feedStream) loadState() {
 		}
 	}
 	hasEvicted := f.state.Evicted() > 0
+	partial := f.state.Partial(s.topic)
 	f.mu.Unlock()
 
 	if hasEvicted {
 		f.warnings.warnOfEviction()
 	}
 	slices.SortFunc(s.backlog, func(a, b *feedstate.Event) int { return cmp.Compare(a.At.Seq, b.At.Seq) })
+	s.markPartial(partial)
 	if len(s.backlog) == 0 {
 		s.endBacklog(0)
 	}
+}
+
+// markPartial adds a gap for each topic to the end of the backlog: a relay marks only values that precede a
+// gap. A client that resumes within the log would miss those gaps, so they follow the older events too.
+func (s *feedStream) markPartial(topics []string) {
+	var gaps []*feedstate.Event
+	for _, topic := range topics {
+		gap := ringbuf.Gap{Topic: topic, Reason: ringbuf.GapOrigin, Partial: true}
+		body := fmt.Appendf(nil, "event: %s\ndata: %s\n", sse.TypeGap, gap.JSON())
+		if topic != "" {
+			body = append([]byte(topicField+topic+"\n"), body...)
+		}
+		gaps = append(gaps, &feedstate.Event{Body: body})
+	}
+	logStart := s.ring.Before(s.ring.Oldest()).Seq
+	resumable := slices.IndexFunc(s.backlog, func(e *feedstate.Event) bool { return e.At.Seq >= logStart })
+	if resumable > 0 {
+		s.backlog = slices.Insert(s.backlog, resumable, gaps...)
+	}
+	s.backlog = append(s.backlog, gaps...)
 }
 
 // addFromBacklog moves one event to the buffer, and reports whether it ends the stream.
@@ -78,7 +101,10 @@ func (s *feedStream) addFromBacklog() (isOver bool) {
 		id = e.At.String() // a later event has reused the id, and a client would resume after that one
 	}
 	s.buf = append(s.buf, e.Body...)
-	s.buf = append(sse.AppendID(s.buf, id), '\n')
+	if e.ID != "" { // a gap has none
+		s.buf = sse.AppendID(s.buf, id)
+	}
+	s.buf = append(s.buf, '\n')
 	isOver = s.ends(e.Body)
 	if len(s.backlog) == 0 && !isOver {
 		s.endBacklog(e.At.Seq)

@@ -132,6 +132,26 @@ func TestFeedWarnsOfEvictedKeys(t *testing.T) {
 	})
 }
 
+func TestFeedStateWithEvictedKeysHasGaps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &Feed{Events: 2}
+		mustAppend(t, f, "a", Event{Key: "evicted"})
+		for i := range feedstate.MaxKeys {
+			mustAppend(t, f, "b", Event{Key: fmt.Sprint(i)})
+		}
+		if err := f.End("b"); err != nil {
+			t.Fatal(err)
+		}
+		for _, id := range []string{"a1", "a2", "a3", "c1"} {
+			mustAppend(t, f, id[:1], Event{Key: id, ID: id})
+		}
+		wantIDs(t, readFeed(t, f, "/?from=state", ""), "open a1 gap a2 a3 c1 gap")
+		wantIDs(t, readFeed(t, f, "/?from=state", "a1"), "open gap a1 gap a2 a3 c1 gap")
+		wantIDs(t, readFeed(t, f, "/?from=state", "a2"), "open a3 c1")
+		wantIDs(t, readFeed(t, f, "/?from=state&topic=c", ""), "open c1")
+	})
+}
+
 type unwrappingWriter struct{ http.ResponseWriter }
 
 func (w unwrappingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

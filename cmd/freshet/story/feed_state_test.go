@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -70,5 +72,43 @@ func TestFeedWithStateRepairsARelay(t *testing.T) {
 		}
 		isDown.Store(false)
 		want("a1", "c4", "d1")
+	})
+}
+
+func TestFeedMarksATopicWithEvictedKeys(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		feed := new(origin.Feed)
+		add := func(topic, key, data string) {
+			if _, err := feed.Append(topic, origin.Event{Key: key, Data: []byte(data)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		add("scores/lossy", "a", "evicted")
+		for i := range 200 {
+			add("scores/large", fmt.Sprint(i), strings.Repeat("x", 200<<10))
+		}
+		if err := feed.End("scores/large"); err != nil {
+			t.Fatal(err)
+		}
+		add("scores/lossy", "b", "kept")
+		add("scores/whole", "b", "kept")
+		service := serverFor(t, "127.0.0.1:0", feed)
+		t.Cleanup(service.Close)
+		s := newClusterStage(t, 2, func(c *config.Config) {
+			c.Feeds = []config.Feed{{URL: []string{service.URL + "?from=state"}, Prefix: "scores/"}}
+		})
+		time.Sleep(10 * time.Second)
+		for topic, wantsMark := range map[string]bool{"lossy": true, "whole": false} {
+			eventually(t, fmt.Sprintf("%s has its value, and partial is %v", topic, wantsMark), func() (string, bool) {
+				resp, err := s.client.Get(s.all()[0].url + "/events/scores/" + topic + "?from=state&format=json")
+				if err != nil {
+					return err.Error(), false
+				}
+				defer resp.Body.Close()
+				page, _ := io.ReadAll(resp.Body)
+				isMarked := resp.Header.Get("Freshet-Partial") == "true"
+				return string(page), strings.Contains(string(page), "kept") && isMarked == wantsMark
+			})
+		}
 	})
 }

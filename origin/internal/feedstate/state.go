@@ -3,6 +3,7 @@ package feedstate
 
 import (
 	"container/list"
+	"maps"
 	"strings"
 
 	"freshet/ringbuf"
@@ -24,12 +25,13 @@ type Event struct {
 // A State is not safe for concurrent use. The zero value is empty.
 //
 // Beyond its bounds it evicts the oldest removals, and only then the oldest values. A relay that misses a
-// removal keeps the key marked as outdated, but nothing tells it of a missing value.
+// removal keeps the key marked as outdated, but cannot know which value is missing.
 type State struct {
 	topics           map[string]map[string]*entry
 	values, removals list.List // of *entry, oldest first
 	bytes            int
 	evicted          int
+	partial          map[string]bool // the topics that have lost a value
 }
 
 type entry struct {
@@ -60,16 +62,25 @@ func (s *State) Put(topic, key string, event *Event, isRemoval bool) (hasEvicted
 		oldest := s.removals.Front()
 		if oldest == nil {
 			oldest, hasEvicted = s.values.Front(), true
-			s.evicted++
+			s.noteEviction(oldest.Value.(*entry).topic)
 		}
 		s.remove(oldest.Value.(*entry))
 	}
 	return hasEvicted
 }
 
+func (s *State) noteEviction(topic string) {
+	s.evicted++
+	if len(s.partial) >= 2*MaxKeys { // at least half of them have no key left
+		maps.DeleteFunc(s.partial, func(name string, _ bool) bool { return s.topics[name] == nil })
+	}
+	s.partial[topic] = true
+}
+
 func (s *State) add(topic, key string) *entry {
 	if s.topics == nil {
 		s.topics = map[string]map[string]*entry{}
+		s.partial = map[string]bool{}
 	}
 	if s.topics[topic] == nil {
 		s.topics[topic] = map[string]*entry{}
@@ -100,6 +111,7 @@ func (s *State) Free(topic string) {
 	for _, e := range s.topics[topic] {
 		s.remove(e)
 	}
+	delete(s.partial, topic)
 }
 
 // Has reports whether the state has an event of the key.
@@ -108,14 +120,28 @@ func (s *State) Has(topic, key string) bool { return s.topics[topic][key] != nil
 // Evicted returns how many values have been evicted.
 func (s *State) Evicted() int { return s.evicted }
 
+// Partial returns the topics that have keys but have lost a value, in any order; topic "" = of all.
+func (s *State) Partial(topic string) []string {
+	var names []string
+	for name, keys := range s.selectTopics(topic) {
+		if s.partial[name] && len(keys) > 0 {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (s *State) selectTopics(topic string) map[string]map[string]*entry {
+	if topic == "" {
+		return s.topics
+	}
+	return map[string]map[string]*entry{topic: s.topics[topic]}
+}
+
 // Events returns the events of a topic, in any order; "" = of all.
 func (s *State) Events(topic string) []*Event {
-	topics := s.topics
-	if topic != "" {
-		topics = map[string]map[string]*entry{topic: s.topics[topic]}
-	}
 	var events []*Event
-	for _, keys := range topics {
+	for _, keys := range s.selectTopics(topic) {
 		for _, e := range keys {
 			events = append(events, e.event)
 		}
