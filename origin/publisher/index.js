@@ -62,13 +62,14 @@ export function createPublisher(options = {}) {
   /** @type {PublishError | undefined} */
   let failure;
   let buffered = 0, accepted = 0, settled = 0, sending = false;
-  let nextBatchAt = 0;
+  let nextBatchAt = 0, timerSetAt = 0;
 
-  // Serverless runtimes drop a request's timers once it has responded. So no state depends on a timer:
-  // each caller that waits sets its own, and the first to fire sends the batch.
+  // Serverless runtimes drop a request's timers once it has responded. So each caller sets its own,
+  // and the first to fire sends the batch. Only items that come within 1 ms share a timer.
   async function sendWhenDue() {
     if (sending || queue.length === 0) return;
     const settledBefore = settled;
+    timerSetAt = Date.now(); // cheaper than performance.now(), for each item
     await sleep(nextBatchAt - performance.now());
     if (sending || settled !== settledBefore) return;
 
@@ -105,7 +106,7 @@ export function createPublisher(options = {}) {
       queue.push({ line, bytes, topics, snapshot, resolve, reject });
       buffered += bytes;
       accepted++;
-      if (queue.length === 1) sendWhenDue();
+      if (!sending && (queue.length === 1 || Date.now() !== timerSetAt)) sendWhenDue();
     });
     results.catch((error) => {
       failure ??= error;

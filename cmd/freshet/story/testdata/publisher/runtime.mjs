@@ -14,7 +14,9 @@ for (const [name, clear] of [["setTimeout", clearTimeout], ["setImmediate", clea
 
 const publisher = createPublisher({ relay: "misspelled" });
 for (let request = 0; request < 8; request++) {
-  publisher.publish({ topic: "requests", data: request });
-  if (request !== 3) await publisher.flush();
+  const published = publisher.publish({ topic: "requests", data: request });
+  if (request === 6) await published;
+  else if (request !== 3 && request !== 5) await publisher.flush();
   for (const drop of drops.splice(0)) drop();
+  if (request === 5) await new Promise((done) => setTimeout(done, 5));
 }
