@@ -92,8 +92,12 @@ class Publisher:
         # Without a lock, which a fork could copy while it is held.
         created = _Sender(self._transport, self._buffer)
         if _senders.setdefault(key, created) is created:
-            created.start()
-        return _senders[key]
+            try:
+                created.start()
+            except RuntimeError:  # the next call tries again, instead of queuing for nobody
+                del _senders[key]
+                raise
+        return self._sender()
 
 
 class _Item:
@@ -445,6 +449,8 @@ def _flush_at_worker_exit() -> None:
 
     if multiprocessing.parent_process():
         multiprocessing.util.Finalize(None, _flush_at_exit, exitpriority=0)
+    else:  # this may be a worker that still imports its main module
+        multiprocessing.util.register_after_fork(_flush_at_worker_exit, lambda register: register())
 
 
 atexit.register(_flush_at_exit)

@@ -1,11 +1,13 @@
 """The parts of TestPythonPublisherLifecycle. Each publishes 0 to 19 to the topic of its name."""
 
+import contextlib
 import multiprocessing
 import os
 import sys
 import threading
 import urllib.request
 from typing import Any
+from unittest import mock
 
 import freshet_publisher
 
@@ -13,6 +15,8 @@ relay, topic = sys.argv[1:]
 publisher = freshet_publisher.Publisher(relay)
 if topic != "abandon":
     freshet_publisher._EXIT_FLUSH = 60  # for slow machines
+if topic == "workers":
+    publisher.publish("imports", 1)  # a worker may do that before it has started
 
 
 def publish(first: int = 0, limit: int = 20) -> None:
@@ -54,6 +58,17 @@ def busy() -> None:
     publish(0, 19)
     publisher.snapshot([{"topic": topic, "key": "k", "data": 19}])
     publisher.flush()
+
+
+def no_thread() -> None:
+    """A child cannot start a thread for its first item, but can for the next."""
+    if os.fork():
+        assert os.wait()[1] == 0
+        return
+    with mock.patch("threading.Thread.start", side_effect=RuntimeError), contextlib.suppress(RuntimeError):
+        publish()
+    publish()
+    assert threading.active_count() > 1
 
 
 def abandon() -> None:
