@@ -223,6 +223,7 @@ func (b *Batcher) post(ctx context.Context, base, key string, items []queuedItem
 		if fault != "" {
 			b.publisher.warnOfURL(req, fault)
 		}
+		b.publisher.diagnosis.skipsProbe.Store(true)
 		return nil
 	}
 	refusesFormat := response.Field == "topic" || snapshot && response.Field == "snapshot"

@@ -96,7 +96,6 @@ func (p *Publisher) End(ctx context.Context, topic string) error {
 		return err
 	}
 	return p.try(ctx, func(ctx context.Context, base string) error {
-		p.probeSuffix(ctx, base)
 		req, err := p.request(ctx, http.MethodDelete, eventURL(base, topic, nil), nil)
 		if err != nil {
 			return invalid(topic, err)
@@ -111,7 +110,9 @@ func (p *Publisher) End(ctx context.Context, topic string) error {
 		}
 		if resp.StatusCode != http.StatusNoContent {
 			p.warnOfURL(req, notARelay(resp.StatusCode))
+			return nil
 		}
+		p.probeSuffix(ctx, base)
 		return nil
 	}, nil)
 }
@@ -145,6 +146,7 @@ func (p *Publisher) post(ctx context.Context, topic, url string, header http.Hea
 	case receipt.Topic == "events/"+topic:
 		p.warnOfURL(req, wrongSuffix)
 	}
+	p.diagnosis.skipsProbe.Store(true)
 	return receipt.ID, nil
 }
 

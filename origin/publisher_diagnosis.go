@@ -14,10 +14,10 @@ import (
 
 // A diagnosis is what a Publisher has learned about its URLs, and has logged.
 type diagnosis struct {
-	outage    outage.Log
-	hasWorked atomic.Bool // a request has succeeded, at any URL: they often share a proxy
-	hasWarned atomic.Bool // of a URL that is wrong although requests succeed
-	hasProbed atomic.Bool // see probeSuffix
+	outage     outage.Log
+	hasWorked  atomic.Bool // a request has succeeded, at any URL: they often share a proxy
+	hasWarned  atomic.Bool // of a URL that is wrong although requests succeed
+	skipsProbe atomic.Bool // probeSuffix has run, or a receipt has made it needless
 }
 
 const wrongSuffix = "the URL ends in /events, which the publisher adds itself"
@@ -36,9 +36,10 @@ func (p *Publisher) warnOfURL(req *http.Request, cause string) {
 }
 
 // probeSuffix is for requests whose response names no topic. A URL that ends in /events is right if a proxy
-// mounts the relay there, and wrong if the URL itself has the methods of topics.
+// mounts the relay there, and wrong if the URL itself has the methods of topics. Call it after a success,
+// so that a proxy which ignores OPTIONS holds up no event. A Publisher probes at most once.
 func (p *Publisher) probeSuffix(ctx context.Context, base string) {
-	if !strings.HasSuffix(base, "/events") || p.diagnosis.hasProbed.Load() {
+	if !strings.HasSuffix(base, "/events") || p.diagnosis.skipsProbe.Swap(true) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.AttemptTimeout/4)
@@ -49,11 +50,11 @@ func (p *Publisher) probeSuffix(ctx context.Context, base string) {
 	}
 	resp, err := p.client.Do(req)
 	if err != nil {
-		return // the request that follows reports it
+		return
 	}
 	defer discard(resp.Body)
-	p.diagnosis.hasProbed.Store(resp.StatusCode < 500)
-	if resp.StatusCode == http.StatusNoContent && strings.Contains(resp.Header.Get("Allow"), http.MethodDelete) {
+	const topicMethods = "GET, HEAD, POST, DELETE, OPTIONS" // a proxy may respond with a list of its own
+	if resp.StatusCode == http.StatusNoContent && resp.Header.Get("Allow") == topicMethods {
 		p.warnOfURL(req, wrongSuffix)
 	}
 }

@@ -1,6 +1,7 @@
 package origin
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log"
@@ -133,4 +134,63 @@ func TestPublisherRetries404For90Seconds(t *testing.T) {
 		time.Sleep(time.Hour)
 		logged.want(2, "getting through")
 	})
+}
+
+// A mountedRelay is behind a proxy that handles OPTIONS itself: with the header Allow, or if that is "", never.
+type mountedRelay struct {
+	statusRelay
+	allow  string
+	probes atomic.Int32
+}
+
+func (r *mountedRelay) RoundTrip(req *http.Request) (*http.Response, error) {
+	switch req.Method {
+	case http.MethodPost:
+		return r.statusRelay.RoundTrip(req)
+	case http.MethodOptions:
+		r.probes.Add(1)
+		if r.allow == "" {
+			<-req.Context().Done()
+		}
+	}
+	if err := req.Context().Err(); err != nil {
+		return nil, err
+	}
+	return &http.Response{StatusCode: 204, Header: http.Header{"Allow": {r.allow}}, Body: http.NoBody}, nil
+}
+
+func TestProbeDoesNotHarmAMountedRelay(t *testing.T) {
+	for name, test := range map[string]struct {
+		probes int32
+		call   func(context.Context, *Publisher) error
+	}{
+		"End": {1, func(ctx context.Context, p *Publisher) error { return p.End(ctx, "t") }},
+		"Stream": {1, func(ctx context.Context, p *Publisher) error {
+			s := p.Stream("t")
+			_, err := s.Send(ctx, Event{})
+			return errors.Join(err, s.Close(ctx))
+		}},
+		"End after a receipt": {0, func(ctx context.Context, p *Publisher) error {
+			_, err := p.Publish(ctx, "t", Event{})
+			return errors.Join(err, p.End(ctx, "t"))
+		}},
+	} {
+		for _, allow := range []string{"", "OPTIONS, DELETE, GET, PATCH, POST, PUT"} {
+			synctest.Test(t, func(t *testing.T) {
+				logged, relay := captureDefaultLog(t), &mountedRelay{allow: allow}
+				p := &Publisher{Relays: []string{"http://proxy/events"}, Client: &http.Client{Transport: relay}}
+				for range 2 {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					if err := test.call(ctx, p); err != nil {
+						t.Errorf("%s: %v", name, err)
+					}
+					cancel()
+				}
+				logged.want(0, "freshet:")
+				if n := relay.probes.Load(); n != test.probes {
+					t.Errorf("%s: %d probes, want %d", name, n, test.probes)
+				}
+			})
+		}
+	}
 }

@@ -37,7 +37,9 @@ type Stream struct {
 	closed    chan struct{} // closed by Close
 	done      chan struct{} // closed when run has returned
 
-	grace notFoundGrace // owned by run
+	// owned by run
+	grace notFoundGrace
+	probe sync.WaitGroup
 
 	// mu guards all below. Do not block while holding it.
 	mu       sync.Mutex
@@ -225,6 +227,7 @@ func (s *Stream) advance() {
 func (s *Stream) run() {
 	defer close(s.done)
 	defer s.cancel(nil)
+	defer s.probe.Wait()
 	defer s.reportEnd()
 	p := s.publisher
 	wait := p.newBackoff()

@@ -53,7 +53,6 @@ func (s *Stream) connect(base string) error {
 	// Limit the wait for the answer here, and that for acknowledgements in watch.
 	answering := time.AfterFunc(s.publisher.AttemptTimeout, func() { cancel(errSlow) })
 	defer answering.Stop()
-	s.publisher.probeSuffix(ctx, base)
 	resp, err := s.publisher.client.Do(req)
 	if err != nil {
 		return unavailable(s.topic, cutBy(ctx, reason(err)))
@@ -69,6 +68,7 @@ func (s *Stream) connect(base string) error {
 	}
 	s.publisher.diagnosis.hasWorked.Store(true)
 	s.grace = notFoundGrace{}
+	s.probe.Go(func() { s.publisher.probeSuffix(s.ctx, base) })
 	defer s.watch(cancel).Stop()
 	err = s.readAcks(resp.Body)
 	var failure *PublishError
