@@ -12,11 +12,11 @@ import (
 
 // Place hands a log that this relay owns to another relay, or with this relay's name keeps it here. That holds until
 // the next call, or until the log has another owner. The log stays while the other relay cannot take it. Place has no
-// effect while this relay may not own the log, as in a drain.
+// effect while this relay may not own the log, as in a drain, and none on a topic's log.
 func (r *Relay) Place(now time.Time, log, relay string) {
 	r.set(now)
 	t := r.topics[log]
-	if t == nil || t.own == nil {
+	if t == nil || t.own == nil || !isInternal(log) {
 		return
 	}
 	put(&r.placements, log, relay)
@@ -43,4 +43,12 @@ func (r *Relay) dueStandby(t *topic) string {
 		return to
 	}
 	return r.first(t)
+}
+
+// fenceKeeper tells the owner for which this relay has stood by that another has won. A topic's owner learns that when
+// it hands over. One that keeps a quiet feed's log sends nothing, and would go on reading the origin.
+func (r *Relay) fenceKeeper(t *topic, winner string, epoch uint64) {
+	if isInternal(t.name) {
+		r.send(t.standby.owner, Refuse{Topic: Topic(t.name), Epoch: t.standby.epoch, Owner: winner, OwnerEpoch: epoch})
+	}
 }

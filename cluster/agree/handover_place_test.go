@@ -1,14 +1,16 @@
 package agree
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"freshet/ringbuf"
 )
 
-// keepLogs makes each relay keep the topic when it gets it, as it does with a feed's log.
+// keepLogs changes to a feed's log, which each relay keeps when it gets it.
 func (s *scenario) keepLogs() {
+	s.topic = topicRanked("feed:", strings.Join(s.names, ""))
 	s.onDecision = func(relay string, d Decision) {
 		if o, ok := d.(Ownership); ok && o.Owner {
 			s.relays[relay].Place(s.clock(relay), o.Topic, relay)
@@ -56,7 +58,7 @@ func TestPlace(t *testing.T) {
 }
 
 func TestOwnersThatKeepALogStillMeet(t *testing.T) {
-	s := newScenario(t, "abcde", ringbuf.Rule{Limits: Limits{Keys: 10}})
+	s := newScenario(t, "abcde", ringbuf.Rule{})
 	s.keepLogs()
 	s.publish("a", "x=1")
 	for _, name := range s.names {
@@ -68,5 +70,5 @@ func TestOwnersThatKeepALogStillMeet(t *testing.T) {
 	s.publish("b", "y=2")
 	s.publish("d", "z=3")
 	s.split("abcde")
-	s.wantState("x=1 y=2 z=3")
+	s.wantPair("after the partition", "da")
 }

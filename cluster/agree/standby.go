@@ -37,6 +37,7 @@ func (r *Relay) onEnlist(t *topic, from string, m Enlist) {
 		r.endCandidacy(t)
 	case standby:
 		if t.standby.owner != from {
+			r.fenceKeeper(t, from, m.Epoch)
 			r.leaveStandby(t)
 		}
 	}
