@@ -14,7 +14,7 @@ import (
 //
 //	the feed                               goes to                        when
 //	is not refused                         its home                       that has been ready for homeAfter
-//	was refused before its home was ready  its home                       at once: nothing is lost by trying
+//	was refused while its home was away    its home                       at once: nothing is lost by trying
 //	is refused                             a relay whose probe passes     see placement_refusal.go
 //	cannot be pulled here at all           the first relay that has it    after unableFor; to its home at once
 //
@@ -142,32 +142,29 @@ func (f *steadyFeed) inability() error {
 
 // chooseMove applies the table above to a feed that this relay owns.
 func (f *steadyFeed) chooseMove(ctx context.Context, others survey, now situation, inability error) move {
-	self, order := others.node.Name, others.node.PossibleOwners(f.topic)
-	if len(order) == 0 {
-		return move{}
+	order := others.node.PossibleOwners(f.topic)
+	var home fitness
+	if len(order) > 0 && order[0] != others.node.Name {
+		home = others.of(ctx, order[0])
 	}
-	if home := order[0]; home != self && others.of(ctx, home).takesHome(f.topic, now, inability != nil) {
-		return move{to: home}
+	atHome, isHomeAble := home.Feeds[f.topic]
+	if !isHomeAble {
+		f.homeAwayAt = time.Now()
 	}
-	if inability != nil && now.unableFor >= unableFor {
+	isWelcome := isHomeAble && !atHome.WasRefused
+	switch {
+	case home.isOlder, isWelcome && inability != nil, isWelcome && f.isDueAtHome(home, now):
+		return move{to: order[0]}
+	case inability != nil && now.unableFor >= unableFor:
 		return move{to: others.firstWith(ctx, f.topic), cause: inability}
 	}
 	return move{}
 }
 
-// takesHome reports whether a feed is to go to its home, which has this fitness.
-func (home fitness) takesHome(log string, owner situation, isOwnerUnable bool) bool {
-	feed, has := home.Feeds[log]
-	readyFor := time.Duration(home.ReadyFor) * time.Millisecond
-	switch {
-	case home.isOlder:
-		return true
-	case !has || feed.WasRefused:
-		return false
-	case isOwnerUnable:
-		return true
-	case !owner.refusedSince.IsZero():
-		return readyFor < time.Since(owner.refusedSince)
+func (f *steadyFeed) isDueAtHome(home fitness, now situation) bool {
+	readyAt := time.Now().Add(-time.Duration(home.ReadyFor) * time.Millisecond)
+	if now.refusedSince.IsZero() {
+		return time.Since(readyAt) >= homeAfter
 	}
-	return readyFor >= homeAfter
+	return now.refusedSince.Before(readyAt) || now.refusedSince.Before(f.homeAwayAt)
 }

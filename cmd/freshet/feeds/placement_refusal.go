@@ -80,6 +80,8 @@ func (f *steadyFeed) OriginRefused(ctx context.Context, cause error, wait, held 
 		clear(r.askAt)
 	}
 	switch {
+	case f.pulled.Load().KeyPlan != nil && len(keys) == 0: // a probe without keys would prove nothing
+		r.heir = ""
 	case r.heir == "" && r.isWorthProbing(wait, held):
 		r.heir = f.findHeir(ctx, r, time.Now().Add(max(wait, held)), time.Now().Add(held), keys)
 		r.passedAt = time.Now()
@@ -104,9 +106,8 @@ func (r *refusal) isWorthProbing(wait, held time.Duration) bool {
 // findHeir asks other relays for probes, one at a time, until the pull is due. It returns the one whose probe has
 // passed, or "".
 func (f *steadyFeed) findHeir(ctx context.Context, r *refusal, due, notBefore time.Time, keys []string) string {
-	node := f.store.node
-	candidates := slices.DeleteFunc(node.PossibleOwners(f.topic), func(relay string) bool {
-		return relay == node.Name || time.Now().Before(r.askAt[relay])
+	candidates := slices.DeleteFunc(f.node.PossibleOwners(f.topic), func(relay string) bool {
+		return relay == f.store.node.Name || time.Now().Before(r.askAt[relay])
 	})
 	slices.SortStableFunc(candidates, func(a, b string) int { return r.askAt[a].Compare(r.askAt[b]) })
 	for _, relay := range candidates {

@@ -57,6 +57,8 @@ type steadyFeed struct {
 	probe    atomic.Pointer[probeRun]      // the newest at this relay; nil = none
 	standing standing
 
+	homeAwayAt time.Time // when the feed last had no other relay as its home; owned by placeFeeds
+
 	hold *cluster.Hold // gives the feed's log an owner while there is a source; owned by the caller of use
 
 	endRun  context.CancelFunc // nil = run is not called; guarded by Feeds.mu
@@ -93,6 +95,7 @@ type steadyFeed struct {
 type steadyNode interface {
 	feeder
 	Hold(log string) *cluster.Hold
+	PossibleOwners(log string) []string
 	Trim(topic string, upTo uint64)
 }
 

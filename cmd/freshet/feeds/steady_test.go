@@ -33,8 +33,9 @@ type commitment struct {
 	answer          chan error
 }
 
-func (n *puppetNode) Hold(string) *cluster.Hold { return nil }
-func (n *puppetNode) Trim(string, uint64)       {}
+func (n *puppetNode) Hold(string) *cluster.Hold      { return nil }
+func (n *puppetNode) PossibleOwners(string) []string { return nil }
+func (n *puppetNode) Trim(string, uint64)            {}
 
 func (n *puppetNode) Feed(ctx context.Context, topic string, mark agree.FeedMark, _ agree.Kind, events ...ringbuf.Entry) (string, error) {
 	e := events[0] // the stories send one for each commit

@@ -104,6 +104,7 @@ func TestWrongRelay(t *testing.T) {
 		{"two are refused", true, twoRefused},
 		{"no return before a restart", true, noReturnBeforeRestart},
 		{"the stand-in is refused", false, standInRefused},
+		{"the other side is refused", true, otherSideRefused},
 		{"a crash loop", true, crashLoop},
 		{"down for all for 20 s", false, downForAll(20*time.Second, 0)},
 		{"down for all for 20 s, and repeats", true, downForAll(20*time.Second, 1000)},
@@ -215,6 +216,21 @@ func standInRefused(t *testing.T, o *pickyOrigin) {
 	s.member("r1").restart()
 	time.Sleep(5 * time.Second)
 	viewer.wantWhole(o)
+}
+
+// The same after a partition, in which the origin has served only the relay that was cut off.
+func otherSideRefused(t *testing.T, o *pickyOrigin) {
+	o.treat(answering(http.StatusConflict), "r2", "r3")
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	viewer := recordStream(t, s.member("r3"), "sse")
+	time.Sleep(5 * time.Second)
+	s.net.Partition([]string{"r1"}, []string{"r2", "r3"})
+	time.Sleep(time.Minute)
+	s.net.Heal()
+	s.awaitMembers(3)
+	time.Sleep(8 * time.Second)
+	viewer.wantCurrent(o)
+	s.wantSum("freshet_feed_unreadable", 0)
 }
 
 func crashLoop(t *testing.T, o *pickyOrigin) {

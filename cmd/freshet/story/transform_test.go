@@ -143,6 +143,7 @@ func TestClusterMergingFeed(t *testing.T) {
 				}
 			}
 		}
+		time.Sleep(homecoming)
 		pulling(3, "r1")
 		agree("r1", "r2", "r3")
 		s.net.Partition([]string{"r1"}, []string{"r2", "r3"})
