@@ -143,6 +143,9 @@ func (l *Log) withState(m wholeState) *Log {
 	if replay.visibleRing().Partial() {
 		return nil
 	}
+	if replay.ring.Keys() < l.visibleRing().Keys() { // a peer that once had a limit of 0 lacks keys without a mark
+		return nil
+	}
 	next := *l
 	next.ring, next.base, next.losses = replay.ring, replay.base, nil
 	return &next

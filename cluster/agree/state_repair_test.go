@@ -188,3 +188,13 @@ func TestGoldenStateRepair(t *testing.T) {
 		t.Errorf("the file has %d kinds, want 3", len(seen))
 	}
 }
+
+// A relay that has kept no state cannot tell that it lacks keys.
+func TestStateWithFewerKeysRepairsNothing(t *testing.T) {
+	b := newBoard(t, "ab", "")
+	b.restart("b", 0)
+	b.reload("b", roomyKeys)
+	b.reload("a", tightKeys)
+	b.names = b.names[:1]
+	b.wantState("PARTIAL r=1 s=1")
+}
