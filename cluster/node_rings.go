@@ -60,10 +60,14 @@ type deferralObserver interface {
 	LogDeferred(topic string, isWaiting bool)
 }
 
-// isDerived reports whether a view writes a log. IsDerived is an optional part of Rings.
+// isDerived reports whether a view or a feed derives a log's events from its state. IsDerived is an optional part
+// of Rings and of Sources.
 func (n *Node) isDerived(log string) bool {
-	rings, ok := n.Rings.(interface{ IsDerived(topic string) bool })
-	return ok && rings.IsDerived(sse.TopicOfLog(log))
+	derives := func(part any) bool {
+		writer, ok := part.(interface{ IsDerived(topic string) bool })
+		return ok && writer.IsDerived(sse.TopicOfLog(log))
+	}
+	return derives(n.Rings) || derives(n.Sources)
 }
 
 func (n *Node) tellDeferred(d agree.Deferred) {

@@ -75,12 +75,12 @@ func (l *Log) hasLocalLoss() bool {
 	return l.lostBefore() > 0 && (l.losses == nil || l.losses.marked == 0)
 }
 
-// SetDerived sets a function that reports whether a view writes a log.
+// SetDerived sets a function that reports whether a view or a feed derives a log's events from its state.
 func (r *Relay) SetDerived(isDerived func(name string) bool) { r.isDerived = isDerived }
 
 // sharesLoss reports whether even a loss to the limits gets a shared mark. Nothing repairs a single relay, or
-// the cluster's own logs. Expiry and views remove only the keys that they find in the state, so those that
-// the owner has lost may be wrong where they remain.
+// the cluster's own logs. Expiry, views and feeds remove or patch only the keys that they find in the state, so
+// those that the owner has lost may be wrong where they remain.
 func (r *Relay) sharesLoss(t *topic) bool {
 	switch {
 	case r.cfg.Alone || isInternal(t.name):

@@ -141,6 +141,22 @@ func (c *configured) polls(topic string) bool {
 	return listsAll(c.template(topic))
 }
 
+// readsState reports whether a feed needs a topic's state to patch its values, or to remove its vanished keys.
+func (c *configured) readsState(topic string) bool {
+	reads := func(s *origin.Source) bool {
+		feed := c.settings[s].feed
+		mayPatch := feed.Updates == config.UpdatesMerge || feed.Transform != ""
+		hasSnapshots := feed.Snapshot != "" || feed.SnapshotURL != ""
+		return mayPatch || hasSnapshots || feed.Poll > 0 || feed.Demand.On()
+	}
+	for _, s := range c.steady {
+		if reads(s) && brings(s, topic) {
+			return true
+		}
+	}
+	return reads(c.template(topic))
+}
+
 // brings reports whether the source of a steady feed can have events of the topic.
 func brings(s *origin.Source, topic string) bool {
 	names, prefixes := s.Topics()

@@ -3,7 +3,6 @@ package feeds
 import (
 	"context"
 
-	"freshet/cluster"
 	"freshet/origin/sse"
 )
 
@@ -38,7 +37,7 @@ func checkUpgraded(node feedsNode, topic string) error {
 }
 
 // logSources passes the cluster's calls on with the names of topics.
-type logSources struct{ topics cluster.Sources }
+type logSources struct{ topics *templates }
 
 func (s logSources) Wanted(log, from, id string, known bool) {
 	s.topics.Wanted(sse.TopicOfLog(log), from, id, known)
@@ -47,3 +46,8 @@ func (s logSources) Wanted(log, from, id string, known bool) {
 func (s logSources) Unwanted(log, from string) { s.topics.Unwanted(sse.TopicOfLog(log), from) }
 
 func (s logSources) Sourced(log string, status int) { s.topics.Sourced(sse.TopicOfLog(log), status) }
+
+// IsDerived is an optional method of cluster.Sources.
+func (s logSources) IsDerived(topic string) bool {
+	return s.topics.feeds.configured.Load().readsState(topic)
+}

@@ -41,6 +41,8 @@ var (
 		OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) bool
 	}{(*steadyFeed)(nil), (*probeSink)(nil)}
 
+	_ interface{ IsDerived(topic string) bool } = logSources{}
+
 	_ interface{ Replays(ctx context.Context) } = (*steadyFeed)(nil)
 
 	_ interface {
