@@ -77,8 +77,8 @@ type verdictLog interface {
 	AttemptEnded(cause error, wasServed bool)
 	// OriginRefused is called when attempts at all URLs have failed because of the origin or the way to it. wait is
 	// the backoff before the next, held what is left of a Retry-After, and keys are those of the KeyPlan. The pull
-	// makes no request until it returns, and with retrySoon then waits for a second at most, or for a Retry-After.
-	OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) (retrySoon bool)
+	// makes no request until it returns, and then backs off for mostWait at most; 0 = for the rest of wait.
+	OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) (mostWait time.Duration)
 }
 
 // A silenceKeeper is a Log that keeps the EventTimeout of a Template's topics for another Source. It takes

@@ -109,7 +109,7 @@ func (p *pull) run(ctx context.Context) error {
 			wait = p.reportBlame(ctx, err)
 			continue
 		}
-		verdict := p.judge(err)
+		verdict, cause := p.judge(err)
 		p.endKeys()
 		p.countOpen(p.keys.isIdle())
 		var served bool
@@ -147,7 +147,7 @@ func (p *pull) run(ctx context.Context) error {
 			level = slog.LevelWarn
 		}
 		p.log.Log(ctx, level, "feed interrupted", "error", p.source.Describe(err), "resume", p.continuity.Cursor())
-		wait, _ = p.reportVerdict(ctx, verdict, err, wait)
+		wait, _ = p.reportVerdict(ctx, verdict, cause, wait)
 	}
 	return context.Cause(ctx)
 }

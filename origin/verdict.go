@@ -11,11 +11,8 @@ import (
 // A relay moves a feed that its origin refuses. This file tells it of refusals, and lends it the pause between two
 // attempts, in which another relay can try the origin without reading at the same time.
 
-// soonRetry is the wait that a verdictLog can ask for. It lets the origin notice that another connection has ended.
-const soonRetry = time.Second
-
 // judge is called when an attempt has ended, before health.Ended.
-func (p *pull) judge(err error) health.Verdict {
+func (p *pull) judge(err error) (_ health.Verdict, cause error) {
 	_, isReported := errors.AsType[*ProviderError](err)
 	return p.health.Judge(err, p.hasOriginFailed || isReported)
 }
@@ -35,9 +32,10 @@ func (p *pull) reportVerdict(ctx context.Context, verdict health.Verdict, err er
 		return wait, false
 	}
 	due, held, keys := time.Now().Add(wait), p.throttledFor(), p.askedKeys()
-	p.call(ctx, func(*caller) { isSooner = log.OriginRefused(ctx, err, wait, held, keys) })
-	if isSooner {
-		return min(time.Until(due), soonRetry), true
+	var mostWait time.Duration
+	p.call(ctx, func(*caller) { mostWait = log.OriginRefused(ctx, err, wait, held, keys) })
+	if mostWait > 0 {
+		return min(time.Until(due), mostWait), true
 	}
 	return time.Until(due), false
 }

@@ -38,7 +38,7 @@ var (
 	_ = []interface {
 		origin.Log
 		AttemptEnded(cause error, wasServed bool)
-		OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) bool
+		OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) time.Duration
 	}{(*steadyFeed)(nil), (*probeSink)(nil)}
 
 	_ interface{ IsDerived(topic string) bool } = logSources{}

@@ -14,6 +14,7 @@ import (
 //
 //	the feed                               goes to                        when
 //	is not refused                         its home                       that has been ready for homeAfter
+//	began as the cluster formed            its home                       at once, before viewers are there
 //	was refused while its home was away    its home                       at once: nothing is lost by trying
 //	is refused                             a relay whose probe passes     see placement_refusal.go
 //	cannot be pulled here at all           the first relay that has it    after unableFor; to its home at once
@@ -25,6 +26,10 @@ const (
 	placementTick = time.Second
 	// homeAfter is how long a relay must have been ready. One that keeps crashing would cause two gaps each time.
 	homeAfter = 2 * time.Minute
+	// Relays that became ready within startSpread form a cluster together, for formingTime. The first of them
+	// takes all feeds by chance.
+	startSpread = 3 * time.Second
+	formingTime = 10 * time.Second
 	// unableFor lets a new feed's configuration reach its home before the feed starts elsewhere.
 	unableFor = 5 * time.Second
 )
@@ -163,6 +168,11 @@ func (f *steadyFeed) chooseMove(ctx context.Context, others survey, now situatio
 
 func (f *steadyFeed) isDueAtHome(home fitness, now situation) bool {
 	readyAt := time.Now().Add(-time.Duration(home.ReadyFor) * time.Millisecond)
+	own := f.all.readyAt.Load()
+	isForming := own != nil && time.Since(*own) < formingTime && readyAt.Sub(*own).Abs() < startSpread
+	if isForming {
+		return true
+	}
 	if now.refusedSince.IsZero() {
 		return time.Since(readyAt) >= homeAfter
 	}

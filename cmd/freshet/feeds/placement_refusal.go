@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"freshet/origin"
 )
 
@@ -16,39 +14,34 @@ import (
 //
 //  1. The origin refuses this relay, and viewers will be told before the next attempt.
 //  2. Right after that, another relay probes the origin (probe.go). The pull waits, so the two never read at once.
-//  3. The probe passes. The origin may just have recovered, so this relay tries again for confirmFor.
-//  4. It is still refused, and hands the feed to the other relay.
+//  3. The probe passes. The origin may just have recovered, so the pull begins its backoff anew.
+//  4. It is still refused, perhaps because the origin counts the probe as its one connection. So that is repeated.
+//  5. A second probe passes, and the feed goes to that relay.
 
 const (
-	// One refusal gets probesAtOnce probes, and one more in each probeInterval. A relay makes another after that
-	// interval, or when the origin's status has changed.
-	probesAtOnce  = 4
-	probeInterval = 4 * time.Minute
-	// declinedFor is how long a relay is not asked again that has made no probe.
-	declinedFor = 5 * time.Second
 	// A probe can take the wait before the next attempt, within these bounds.
 	leastProbeTime, mostProbeTime = 10 * time.Second, 30 * time.Second
 	// patienceWithRetryAfter is how long the first request after a Retry-After is left to the pull.
 	patienceWithRetryAfter = time.Minute
 
-	confirmFor   = 2500 * time.Millisecond // three attempts that fail at once
-	handoverTime = 10 * time.Second        // then the pull goes on
+	// These count from a probe that has passed.
+	retryAfterProbe = time.Second
+	confirmFrom     = 1500 * time.Millisecond // two attempts that fail at once
+	confirmUntil    = 30 * time.Second
+
+	handoverTime = 10 * time.Second // then the pull goes on
 )
 
 // A refusal is a run of attempts that the origin has refused.
 type refusal struct {
-	since time.Time // static
+	// Static after construction.
+	since      time.Time
+	isExpected bool // the feed has left this relay for a failure before
 
 	// Owned by the pull.
-	status   int // of the last attempt; 0 = it had none
-	budget   *rate.Limiter
-	askAt    map[string]time.Time // by relay: when it may be asked for a probe again
-	heir     string               // the relay whose probe has passed; "" = none
+	ration   probeRation
+	heir     string // the relay whose probe has passed; "" = none
 	passedAt time.Time
-}
-
-func newRefusal(since time.Time) *refusal {
-	return &refusal{since: since, budget: rate.NewLimiter(rate.Every(probeInterval), probesAtOnce), askAt: map[string]time.Time{}}
 }
 
 // noteHealth takes what the Source reports to its Health.
@@ -73,23 +66,23 @@ func (f *steadyFeed) AttemptEnded(_ error, wasServed bool) {
 }
 
 // OriginRefused is an optional method of origin.Log.
-func (f *steadyFeed) OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) (retrySoon bool) {
+func (f *steadyFeed) OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) (mostWait time.Duration) {
 	r := f.standing.noteRefused()
-	if status := statusOf(cause); status != r.status { // the origin may be back, though not for this relay
-		r.status = status
-		clear(r.askAt)
-	}
+	r.ration.refill(time.Since(r.since), statusOf(cause))
+	window := probeWindow{from: time.Now().Add(held), due: time.Now().Add(max(wait, held)), keys: keys}
 	switch {
 	case f.pulled.Load().KeyPlan != nil && len(keys) == 0: // a probe without keys would prove nothing
 		r.heir = ""
 	case r.heir == "" && r.isWorthProbing(wait, held):
-		r.heir = f.findHeir(ctx, r, time.Now().Add(max(wait, held)), time.Now().Add(held), keys)
+		r.heir = f.findHeir(ctx, &r.ration, window)
 		r.passedAt = time.Now()
-	case r.heir != "" && time.Since(r.passedAt) >= confirmFor:
-		f.yield(ctx, r.heir, cause)
-		r.heir = ""
+	case r.heir != "" && time.Since(r.passedAt) >= confirmFrom:
+		f.confirmHeir(ctx, r, window, cause)
 	}
-	return r.heir != ""
+	if r.heir == "" {
+		return 0
+	}
+	return max(time.Since(r.passedAt), retryAfterProbe)
 }
 
 // isWorthProbing takes the pull's backoff, and for how long Retry-After holds all requests back.
@@ -100,36 +93,54 @@ func (r *refusal) isWorthProbing(wait, held time.Duration) bool {
 	if delaysPull {
 		return lasted >= patienceWithRetryAfter
 	}
-	return lasted+wait >= outageDelay
+	return r.isExpected || lasted+wait >= outageDelay
+}
+
+// A probeWindow is the pause between two attempts of the pull.
+type probeWindow struct {
+	from time.Time // the end of a Retry-After
+	due  time.Time // the next attempt
+	keys []string  // of the last one
 }
 
 // findHeir asks other relays for probes, one at a time, until the pull is due. It returns the one whose probe has
 // passed, or "".
-func (f *steadyFeed) findHeir(ctx context.Context, r *refusal, due, notBefore time.Time, keys []string) string {
-	candidates := slices.DeleteFunc(f.node.PossibleOwners(f.topic), func(relay string) bool {
-		return relay == f.store.node.Name || time.Now().Before(r.askAt[relay])
-	})
-	slices.SortStableFunc(candidates, func(a, b string) int { return r.askAt[a].Compare(r.askAt[b]) })
-	for _, relay := range candidates {
-		if r.budget.Tokens() < 1 || !pause(ctx, time.Until(notBefore)) {
+func (f *steadyFeed) findHeir(ctx context.Context, ration *probeRation, window probeWindow) string {
+	others := slices.DeleteFunc(f.node.PossibleOwners(f.topic), func(relay string) bool { return relay == f.store.node.Name })
+	for _, relay := range ration.order(others) {
+		if ration.left == 0 {
 			break
 		}
-		result := f.askForProbe(ctx, relay, keys, min(max(time.Until(due), leastProbeTime), mostProbeTime))
-		if result.Outcome == probeDeclined {
-			r.askAt[relay] = time.Now().Add(declinedFor)
-		} else {
-			r.askAt[relay] = time.Now().Add(probeInterval)
-			r.budget.Allow()
-		}
-		f.heed(result.Waits)
+		result := f.probeAt(ctx, relay, window)
+		ration.spend(relay, result.Outcome)
 		if result.Outcome == probePassed {
 			return relay
 		}
-		if len(result.Waits) > 0 || !time.Now().Before(due) {
+		if len(result.Waits) > 0 || !time.Now().Before(window.due) {
 			break
 		}
 	}
 	return ""
+}
+
+// confirmHeir moves the feed if the heir's probe passes again.
+func (f *steadyFeed) confirmHeir(ctx context.Context, r *refusal, window probeWindow, cause error) {
+	outcome := f.probeAt(ctx, r.heir, window).Outcome
+	if outcome == probePassed {
+		f.yield(ctx, r.heir, cause)
+	}
+	if outcome != probeFailed || time.Since(r.passedAt) >= confirmUntil {
+		r.heir = ""
+	}
+}
+
+func (f *steadyFeed) probeAt(ctx context.Context, relay string, window probeWindow) probeResult {
+	if !pause(ctx, time.Until(window.from)) {
+		return probeResult{Outcome: probeDeclined}
+	}
+	result := f.askForProbe(ctx, relay, window.keys, min(max(time.Until(window.due), leastProbeTime), mostProbeTime))
+	f.heed(result.Waits)
+	return result
 }
 
 // heed takes the Retry-After that a probe has got, and records it for a successor.

@@ -142,7 +142,7 @@ func (s *standing) noteRefused() *refusal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.refusal == nil {
-		s.refusal = newRefusal(cmp.Or(s.triedSince, time.Now()))
+		s.refusal = &refusal{since: cmp.Or(s.triedSince, time.Now()), isExpected: s.isBlamed, ration: newProbeRation()}
 	}
 	return s.refusal
 }

@@ -103,9 +103,9 @@ func (s *probeSink) AttemptEnded(cause error, wasServed bool) {
 	s.stop(cause)
 }
 
-func (s *probeSink) OriginRefused(_ context.Context, cause error, _, _ time.Duration, _ []string) bool {
+func (s *probeSink) OriginRefused(_ context.Context, cause error, _, _ time.Duration, _ []string) time.Duration {
 	s.stop(cause)
-	return false
+	return 0
 }
 
 func (*probeSink) Append(_ context.Context, _ string, events []sse.Event) (int, string, error) {

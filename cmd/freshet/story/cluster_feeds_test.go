@@ -49,7 +49,7 @@ func TestClusterFeedOwnerKilledWithoutAnID(t *testing.T) {
 		o := newFeedOrigin(t, 50)
 		o.rest()
 		s := newClusterStage(t, 3, scores(o))
-		time.Sleep(5 * time.Second) // the feed has recorded its connection
+		time.Sleep(5 * time.Second) // the feed comes to the relay that ranks first
 		watchers := s.subscribers("match", s.members)
 		first := s.member(o.awaitPuller())
 		gapsBefore := 0.0
@@ -132,8 +132,9 @@ func TestClusterFeedMoves(t *testing.T) {
 				name = members[2].Name
 			}
 		}
-		newcomer := s.join(name, scores(o))
 		o.rest()
+		time.Sleep(5 * time.Second) // the cluster has formed
+		newcomer := s.join(name, scores(o))
 		time.Sleep(homecoming - 10*time.Second)
 		o.change(func() { o.rests = false })
 		o.awaitPuller("r1", "r2")
@@ -163,7 +164,9 @@ func TestClusterFeedAtARelayThatIsNotReady(t *testing.T) {
 					}
 				}
 				s := newClusterStage(t, 0)
-				leaving, ready := s.join("r2", feed), s.join("r3", feed)
+				leaving := s.join("r2", feed)
+				time.Sleep(5 * time.Second) // so that it keeps the feed
+				ready := s.join("r3", feed)
 				watchers := s.subscribers("match", []*member{ready})
 				var starting sync.WaitGroup
 				starting.Go(s.add("r1", feed, func(c *config.Config) { c.Cluster.Expect = 4 }).start)

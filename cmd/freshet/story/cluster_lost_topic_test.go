@@ -50,7 +50,7 @@ func TestClusterFeedAheadOfItsTopic(t *testing.T) {
 		feed := withFeeds(t, fmt.Sprintf("name: %s, url: %q, topic: %s", name, origin.URL, topic))
 		disks := t.TempDir()
 		s := newClusterStage(t, 5, feed, func(c *config.Config) { c.History.Dir = filepath.Join(disks, c.Cluster.Name) })
-		time.Sleep(homecoming) // the feed comes to the relay that ranks first
+		time.Sleep(5 * time.Second) // the feed comes to the relay that ranks first
 		messages <- "id: 1\nkey: score\ndata: 0:0\n\n"
 		viewer := recordStream(t, s.member("r5"), topic+"?from=state")
 		viewer.await("data: 0:0")

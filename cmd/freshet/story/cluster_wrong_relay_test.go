@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -110,7 +112,10 @@ func TestWrongRelay(t *testing.T) {
 		{"down for all for 20 s, and repeats", true, downForAll(20*time.Second, 1000)},
 		{"down for all for half an hour, and repeats", true, downForAll(30*time.Minute, 1000)},
 		{"back just before the probe", false, backBeforeProbe},
-		{"back for all but one", true, backForAllButOne},
+		{"back for all but one", true, backForAllButOne(http.StatusBadGateway, 5*time.Minute)},
+		{"back for all but one, with the same status", true, backForAllButOne(http.StatusForbidden, 20*time.Second)},
+		{"a probe takes the only connection", true, withOneSlot(false)},
+		{"refused at an origin with one connection", true, withOneSlot(true)},
 		{"Retry-After", true, retryAfterBindsProbes},
 		{"only probes are served", true, onlyProbesServed},
 		{"quiet", true, servedAtR1(", event_timeout: 1s", streaming("", true))},
@@ -292,18 +297,47 @@ func backBeforeProbe(t *testing.T, o *pickyOrigin) {
 	o.wantNoOverlaps()
 }
 
-func backForAllButOne(t *testing.T, o *pickyOrigin) {
-	s := newStageFromR1(t, o.feeds(o.settings("sse")))
-	viewer := recordStream(t, s.member("r2"), "sse")
-	time.Sleep(15 * time.Second)
-	o.treat(answering(http.StatusBadGateway), threeRelays...)
-	time.Sleep(5 * time.Minute)
-	o.treat(answering(http.StatusForbidden), "r1")
-	o.treat(nil, "r2", "r3")
-	back := time.Now()
-	eventually(t, "a refusal", func() (string, bool) { return "none", len(o.visitsSince(back, "/sse", "r1")) > 0 })
-	time.Sleep(recovery)
-	viewer.wantWhole(o)
+func backForAllButOne(status int, outage time.Duration) func(*testing.T, *pickyOrigin) {
+	return func(t *testing.T, o *pickyOrigin) {
+		s := newStageFromR1(t, o.feeds(o.settings("sse")))
+		viewer := recordStream(t, s.member("r2"), "sse")
+		time.Sleep(15 * time.Second)
+		o.treat(answering(status), threeRelays...)
+		time.Sleep(outage)
+		o.treat(answering(http.StatusForbidden), "r1")
+		o.treat(nil, "r2", "r3")
+		back := time.Now()
+		eventually(t, "a refusal", func() (string, bool) { return "none", len(o.visitsSince(back, "/sse", "r1")) > 0 })
+		time.Sleep(recovery)
+		viewer.wantWhole(o)
+	}
+}
+
+// The origin serves one connection, and the next only five seconds after its end. A probe gets the first.
+func withOneSlot(isR1Wrong bool) func(*testing.T, *pickyOrigin) {
+	return func(t *testing.T, o *pickyOrigin) {
+		s := newStageFromR1(t, o.feeds(o.settings("sse")+", idle_timeout: 1h"))
+		time.Sleep(15 * time.Second)
+		var slot sync.Mutex
+		var wasTaken atomic.Bool
+		o.treat(func(w http.ResponseWriter, r *http.Request) {
+			isBarred := r.Header.Get("Relay") == "r1" && (isR1Wrong || !wasTaken.Load())
+			if isBarred || !slot.TryLock() {
+				w.WriteHeader(http.StatusConflict)
+				return
+			}
+			wasTaken.Store(true)
+			streaming("", true)(w, r)
+			time.AfterFunc(5*time.Second, slot.Unlock)
+		}, threeRelays...)
+		time.Sleep(90 * time.Second)
+		s.wantSum("freshet_feed_outages", 0)
+		if isR1Wrong {
+			s.wantSum("freshet_feed_takeovers_total", 1)
+		} else {
+			s.wantNoMove()
+		}
+	}
 }
 
 func retryAfterBindsProbes(t *testing.T, o *pickyOrigin) {
@@ -372,8 +406,8 @@ func thirtyFeedsSpread(t *testing.T, o *pickyOrigin) {
 	}
 	feeds := o.feeds(settings...)
 	s := newClusterStage(t, 3, feeds)
-	wantSpread := func(after string) {
-		time.Sleep(homecoming)
+	wantSpread := func(after string, within time.Duration) {
+		time.Sleep(within)
 		for i := range settings {
 			name := fmt.Sprint("t", i)
 			if got, want := o.reader("/sse/"+name), feedOrder(name, names(s.running()))[0].Name; got != want {
@@ -381,14 +415,15 @@ func thirtyFeedsSpread(t *testing.T, o *pickyOrigin) {
 			}
 		}
 	}
+	wantSpread("the first start", 10*time.Second)
 	for _, m := range s.all() {
 		m.leave()
 		m.restart()
 	}
-	wantSpread("a rolling restart")
+	wantSpread("a rolling restart", homecoming)
 	s.join("r4", feeds)
 	s.join("r5", feeds)
-	wantSpread("two relays were added")
+	wantSpread("two relays were added", homecoming)
 	s.wantSum("freshet_feed_unreadable", 0)
 }
 

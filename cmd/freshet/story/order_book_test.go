@@ -226,7 +226,7 @@ func TestClusterOrderBookRecipe(t *testing.T) {
 		t.Cleanup(server.Close)
 		feed := recipeFeed(t, orderBookRecipe, server)
 		feed.Name = ownedByR1("book")
-		s := newStageFromR1(t, func(c *config.Config) { c.Feeds = []config.Feed{feed} })
+		s := newClusterStage(t, 3, func(c *config.Config) { c.Feeds = []config.Feed{feed} })
 		agree := func(after string, names ...string) (snapshots int) {
 			t.Helper()
 			for range 40 {

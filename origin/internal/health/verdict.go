@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -22,10 +23,11 @@ const (
 )
 
 // Judge takes the error that has ended an attempt, and whether that came from the origin. It is called before Ended.
-func (m *Monitor) Judge(err error, isFromOrigin bool) Verdict {
+// cause is the provider's own error if it has sent one.
+func (m *Monitor) Judge(err error, isFromOrigin bool) (_ Verdict, cause error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.state.judge(time.Now(), err, isFromOrigin)
+	return m.state.judge(time.Now(), err, isFromOrigin), cmp.Or(m.state.link.suspicion, err)
 }
 
 func (h *state) judge(now time.Time, err error, isFromOrigin bool) Verdict {
