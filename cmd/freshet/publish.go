@@ -185,6 +185,9 @@ func (p *publication) pump(ctx context.Context, t *cli.Terminal, from publishInp
 	if failed == nil {
 		return err
 	}
+	if err != nil { // the events without an acknowledgement may be committed too
+		return fmt.Errorf("%w (at least %d events were committed)", failed, stream.Acked())
+	}
 	return fmt.Errorf("%w (%d events were committed)", failed, stream.Acked())
 }
 
