@@ -12,6 +12,7 @@
 //	template.go         topics that are pulled while somebody subscribes: at their owner
 //	template_follow.go  the same at the relays with the subscribers
 //	template_pull.go    one pull of such a topic
+//	template_missing.go such a topic at an owner without the template
 //	template_cursor*    where such a topic's pull resumes, and the log that keeps its records
 //	template_silence*   how much of such a topic's event_timeout has passed
 //	tail.go             the ids of a topic's last events, for a pull without a cursor

@@ -39,8 +39,9 @@ type templates struct {
 
 	learnWaits func() // asks the other relays for the origins' Retry-After, before the first pull
 
-	viewing   viewing
-	eventless *rate.Limiter // see eventlessPerDay
+	viewing         viewing
+	eventless       *rate.Limiter // see eventlessPerDay
+	missingWarnings rate.Sometimes
 
 	// Guarded by mu. Do not block while holding it.
 	mu      sync.Mutex
@@ -48,6 +49,7 @@ type templates struct {
 	pulls   sync.WaitGroup    // the pulls that are under way
 	charged map[string]uint64 // the epochs under which this relay owns topics
 	topics  map[string]*templateTopic
+	missing map[string]*missingTemplate
 	share   float64                           // the largest part of a template's max_pulls for one client address; 0 = the default
 	shares  map[*origin.Source]*clients.Quota // how many pulled topics count for each client
 	refused map[string]bool                   // topics that still count for a client after their origin has refused them
@@ -103,6 +105,7 @@ func newTemplates(f *Feeds) *templates {
 	return &templates{
 		feeds: f, linger: linger, lease: linger + grace, shares: map[*origin.Source]*clients.Quota{}, charged: map[string]uint64{},
 		topics: map[string]*templateTopic{}, refused: map[string]bool{}, answers: map[string]chan int{},
+		missing: map[string]*missingTemplate{}, missingWarnings: rate.Sometimes{Interval: time.Minute},
 		learnWaits: func() {},
 		viewing:    viewing{since: map[string]time.Time{}},
 		eventless:  rate.NewLimiter(rate.Every(24*time.Hour/eventlessPerDay), eventlessPerDay),
@@ -148,6 +151,9 @@ func (ts *templates) running() bool { return ts.ctx != nil && ts.ctx.Err() == ni
 func (ts *templates) charge(topic string, epoch uint64) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
+	if epoch == 0 {
+		ts.forgetMissing(topic)
+	}
 	if ts.template(topic) == nil || ts.charged[topic] == epoch {
 		return
 	}
@@ -197,7 +203,7 @@ func (ts *templates) reconsider() {
 	}
 	for topic, answers := range ts.answers {
 		if ts.template(topic) == nil && len(answers) == 0 { // a mark for a missing template ends
-			answers <- cluster.SourceNone
+			answers <- templateRemoved
 		}
 	}
 	for _, t := range ts.topics {
@@ -212,6 +218,7 @@ func (ts *templates) reconsider() {
 		if source == nil {
 			for from := range t.wanters { // those that still have the template mark the topic
 				t.asking[from] = true
+				ts.noteMissing(t.name, from)
 			}
 			ts.answer(t, cluster.SourceNone)
 			clear(t.wanters)
@@ -228,6 +235,7 @@ func (ts *templates) Wanted(topic, from, id string, known bool) {
 	defer ts.mu.Unlock()
 	source := ts.template(topic)
 	if source == nil {
+		ts.noteMissing(topic, from)
 		ts.node.Sourced(topic, from, cluster.SourceNone)
 		return
 	}
@@ -270,6 +278,7 @@ func (ts *templates) Wanted(topic, from, id string, known bool) {
 func (ts *templates) Unwanted(topic, from string) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
+	ts.unwantMissing(topic, from)
 	if t := ts.topics[topic]; t != nil {
 		delete(t.wanters, from)
 		delete(t.asking, from)
@@ -383,6 +392,7 @@ func (ts *templates) answerOpen(t *templateTopic, p *topicPull) {
 			t.visit.served = time.Now()
 		}
 		t.open = true
+		ts.forgetMissing(t.name)
 		ts.answer(t, cluster.SourceOpen)
 	}
 	if len(t.wanters) == 0 { // they may have left before the pull could be told

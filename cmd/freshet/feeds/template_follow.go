@@ -15,6 +15,14 @@ import (
 	"freshet/relay/clients"
 )
 
+const (
+	// answerPatience is after how long a topic without a pull is marked. Subscribers stop waiting after five
+	// seconds, and what they get then must not pass for the origin's state.
+	answerPatience = 3 * time.Second
+	// templateRemoved takes the place of an owner's answer when a reload removes the template here.
+	templateRemoved = -1
+)
+
 // Pulls implements topic.Upstream.
 func (ts *templates) Pulls(topic string) bool { return ts.template(topic) != nil }
 
@@ -102,11 +110,10 @@ func (ts *templates) want(ctx context.Context, source *origin.Source, topic, las
 	}()
 	ts.node.Want(topic, lastEventID)
 	defer ts.node.Unwant(topic)
-	// Subscribers stop waiting after five seconds. What they get then must not pass for the origin's state.
-	const reporter, patience = "template", 3 * time.Second
+	const reporter = "template"
 	const subscriberWait = 4900 * time.Millisecond // their five seconds start just before this call
 	var again <-chan time.Time
-	began, overdue := time.Now(), time.After(patience)
+	began, overdue := time.Now(), time.After(answerPatience)
 	defer ts.logs.SourceUp(reporter, topic)
 	for open := false; ; {
 		select {
@@ -129,14 +136,11 @@ func (ts *templates) want(ctx context.Context, source *origin.Source, topic, las
 			case status == cluster.SourceNone && ts.Pulls(topic):
 				// The owner lacks the template. The cluster repeats the Want, so SourceOpen follows once it has it.
 				if overdue == nil {
-					began, overdue = time.Now(), time.After(patience)
+					began, overdue = time.Now(), time.After(answerPatience)
 				}
-			case status == cluster.SourceNone && open: // the template was removed here too
-				overdue = nil
-				ts.logs.SourceUp(reporter, topic)
-			case open: // the subscribers read the log, which also tells them of an end
-			case status == cluster.SourceNone:
+			case status == cluster.SourceNone, status == templateRemoved && overdue != nil: // nobody pulls it
 				return nil
+			case open: // the subscribers read the log, which also tells them of an end
 			case status != http.StatusNoContent && time.Since(began) >= subscriberWait:
 				// Subscribers already have a 200, so they cannot get the error. Keep the topic down, and retry.
 				again = time.After(max(source.MissFor, time.Second))

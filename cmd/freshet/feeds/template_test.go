@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,7 +84,7 @@ func playTemplate(t *testing.T, tell func(t *testing.T, c *templates, n *puppetO
 			Template: "http://origin.test/{topic}", Prefix: "live/", Client: &http.Client{Transport: o}, IdleTimeout: 100 * time.Hour,
 			Logger: slog.New(slog.DiscardHandler),
 		}
-		all := &Feeds{metrics: newMetrics(nil)}
+		all := &Feeds{metrics: newMetrics(nil), log: slog.New(slog.DiscardHandler)}
 		all.configured.Store(&configured{templates: []*origin.Source{source}})
 		c := newTemplates(all)
 		c.join(n, r)
@@ -365,4 +366,26 @@ func relayStatus(err error) int {
 		return s.HTTPStatus()
 	}
 	return 0
+}
+
+// The owner's own viewers are told for as long as another relay has the template.
+func TestOwnerWithoutTheTemplateMarksTheTopic(t *testing.T) {
+	for name, end := range map[string]func(*templates){
+		"it is removed there too": func(ts *templates) { ts.Unwanted("t", "r2") },
+		"that relay is gone":      func(ts *templates) { time.Sleep(ts.lease) },
+		"the topic moves":         func(ts *templates) { ts.charge("t", 0) },
+	} {
+		play(t, `feeds: [{template: "http://o/{topic}", prefix: other/}]`, func(s *stage) {
+			l := s.Listen("t", "")
+			s.feeds.templates.Wanted("t", "r2", "", false)
+			time.Sleep(4 * time.Second)
+			end(s.feeds.templates)
+			synctest.Wait()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if len(l.sources) != 2 || !strings.Contains(s.log.String(), "lacks the template") {
+				s.t.Errorf("%s: want down and up, and a warning: %q\n%s", name, l.sources, s.log)
+			}
+		})
+	}
 }

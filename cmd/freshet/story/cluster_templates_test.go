@@ -180,6 +180,7 @@ func TestClusterTemplateMissingAtOwner(t *testing.T) {
 		watchers[0].awaitDown()
 		watchers = append(watchers, s.subscribers("live/x", order[2:], ofTemplate, notice)...)
 		watchers[1].awaitDown()
+		recordStream(t, owner, "live/x").await(`"status":"down"`)
 		restartOwner(ofOrigin(o))
 		for _, w := range watchers {
 			w.awaitUp()
