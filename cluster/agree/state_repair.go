@@ -57,7 +57,8 @@ func (t *topic) allowStateRequests() {
 
 // hasSettledState reports whether no copy, merge or repair of the history is about to change the state.
 func (r *Relay) hasSettledState(t *topic) bool {
-	return r.complete(t) && t.staged == nil && t.damage == nil && !t.log.ended.Erased()
+	isIntact := t.staged == nil && t.damage == nil
+	return r.complete(t) && isIntact && !t.log.ended.Erased()
 }
 
 func (r *Relay) needsStateRepair(t *topic) bool {

@@ -133,12 +133,7 @@ func (c *configured) polls(topic string) bool {
 		feed := c.settings[s].feed
 		return feed.Poll > 0 && feed.Updates == ""
 	}
-	for _, s := range c.steady {
-		if listsAll(s) && brings(s, topic) {
-			return true
-		}
-	}
-	return listsAll(c.template(topic))
+	return c.hasFeed(topic, listsAll)
 }
 
 // readsState reports whether a feed needs a topic's state to patch its values, or to remove its vanished keys.
@@ -147,14 +142,20 @@ func (c *configured) readsState(topic string) bool {
 		feed := c.settings[s].feed
 		mayPatch := feed.Updates == config.UpdatesMerge || feed.Transform != ""
 		hasSnapshots := feed.Snapshot != "" || feed.SnapshotURL != ""
-		return mayPatch || hasSnapshots || feed.Poll > 0 || feed.Demand.On()
+		mayRemove := hasSnapshots || feed.Poll > 0 || feed.Demand.On()
+		return mayPatch || mayRemove
 	}
+	return c.hasFeed(topic, reads)
+}
+
+// hasFeed reports whether any feed of a topic matches. matches also gets nil if the topic has no template.
+func (c *configured) hasFeed(topic string, matches func(*origin.Source) bool) bool {
 	for _, s := range c.steady {
-		if reads(s) && brings(s, topic) {
+		if matches(s) && brings(s, topic) {
 			return true
 		}
 	}
-	return reads(c.template(topic))
+	return matches(c.template(topic))
 }
 
 // brings reports whether the source of a steady feed can have events of the topic.

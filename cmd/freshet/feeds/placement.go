@@ -19,7 +19,7 @@ import (
 //	is refused                             a relay whose probe passes     see placement_refusal.go
 //	cannot be pulled here at all           the first relay that has it    after unableFor; to its home at once
 //
-// It returns to no home that has given it up for a refusal. A relay of a release before 0.10.0 hands each feed to its
+// A feed does not return to a home that was refused. A relay of a release before 0.10.0 hands each feed to its
 // home at once. So it gets the feeds whose home it is, and no others.
 
 const (

@@ -15,7 +15,7 @@ import (
 //  1. The origin refuses this relay, and viewers will be told before the next attempt.
 //  2. Right after that, another relay probes the origin (probe.go). The pull waits, so the two never read at once.
 //  3. The probe passes. The origin may just have recovered, so the pull begins its backoff anew.
-//  4. It is still refused, perhaps because the origin counts the probe as its one connection. So that is repeated.
+//  4. The pull is still refused. The probe may have taken the origin's only connection, so one probe is not enough.
 //  5. A second probe passes, and the feed goes to that relay.
 
 const (

@@ -57,7 +57,7 @@ type steadyFeed struct {
 	probe    atomic.Pointer[probeRun]      // the newest at this relay; nil = none
 	standing standing
 
-	homeAwayAt time.Time // when the feed last had no other relay as its home; owned by placeFeeds
+	homeAwayAt time.Time // when its home was last unavailable, or was this relay; owned by placeFeeds
 
 	hold *cluster.Hold // gives the feed's log an owner while there is a source; owned by the caller of use
 

@@ -439,7 +439,7 @@ func (h *state) ended(now time.Time, err error, random func(n int64) int64) (wai
 	last := h.link
 	h.link = link{}
 	h.reported = h.reported && !last.isLate
-	if !last.opened.IsZero() && (errors.Is(err, ErrIdle) || errors.Is(err, context.DeadlineExceeded)) {
+	if !last.opened.IsZero() && isIdleTimeout(err) {
 		h.stall = originSilent
 	}
 	wait, served = h.planAttempt(now, last, err, random)
@@ -448,6 +448,10 @@ func (h *state) ended(now time.Time, err error, random func(n int64) int64) (wai
 		h.fail(err)
 	}
 	return wait, served
+}
+
+func isIdleTimeout(err error) bool {
+	return errors.Is(err, ErrIdle) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // isLongPollAnswer reports whether the connection's end is the normal end of a long poll's response.

@@ -2,8 +2,6 @@ package health
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"time"
 )
 
@@ -34,13 +32,13 @@ func (h *state) judge(now time.Time, err error, isFromOrigin bool) Verdict {
 	l := &h.link
 	isStream := !l.opened.IsZero() && h.Poll == 0
 	hasStood := now.Sub(l.opened)+l.awaited >= SettleTime
-	wasIdle := errors.Is(err, ErrIdle) || errors.Is(err, context.DeadlineExceeded)
+	wasServed := hasStood || isIdleTimeout(err) || l.progress != NoProgress
 	switch {
 	case h.isIdle: // providers close connections without subscriptions
 		return Undecided
 	case l.suspicion != nil && l.suspected.Sub(l.opened) < SettleTime:
 		return Refused
-	case isStream && (hasStood || wasIdle || l.progress != NoProgress):
+	case isStream && wasServed:
 		return Accepted
 	case isFromOrigin:
 		return Refused
