@@ -129,7 +129,7 @@ func New(config Config) (*Relay, error) {
 	r.audience = r.newAudience()
 	r.wantedKeys = r.newWantedKeys()
 	r.metrics = newMetrics(r)
-	r.sockets = r.newSocketConfig()
+	r.sockets = r.newSocketConfig(deflater)
 	if rules := config.Topics.Rules; rules != nil {
 		r.topics.Retain(rules, config.Limits.Memory)
 	}

@@ -8,20 +8,21 @@ import (
 
 // A policy has the settings that Reload replaces together.
 type policy struct {
-	sharing          *sharing
-	uncompressed     []string // Compress.Except
-	logRequests      float64
-	logAuthenticated bool
-	adminToken       string
-	memory           int // Limits.Memory
-	cdnVary          bool
+	sharing           *sharing
+	uncompressed      []string // Compress.Except
+	compressesSockets bool     // Compress.WebSocket
+	logRequests       float64
+	logAuthenticated  bool
+	adminToken        string
+	memory            int // Limits.Memory
+	cdnVary           bool
 }
 
 func newPolicy(c *Config) *policy {
-	return &policy{newSharing(c), c.Compress.Except, c.LogRequests, c.LogAuthenticated, c.AdminToken, c.Limits.Memory, c.CDNVary}
+	return &policy{newSharing(c), c.Compress.Except, c.Compress.WebSocket, c.LogRequests, c.LogAuthenticated, c.AdminToken, c.Limits.Memory, c.CDNVary}
 }
 
-// Reload applies some settings of another Config: Access, AdminToken, Origins, CDNVary, Compress.Except, LogRequests,
+// Reload applies some settings of another Config: Access, AdminToken, Origins, CDNVary, Compress.Except, Compress.WebSocket, LogRequests,
 // LogAuthenticated, and of Limits Connections, Handshakes, Subscribers, Publishes and AddressShare. Streams continue, unless what admitted them no longer holds.
 // If Topics.Rules is set, it applies them and Limits.Memory, too.
 // After an error nothing has changed. Calls must not overlap.

@@ -93,7 +93,7 @@ func (a *arrival) beginStream() *refusal {
 	}
 	var stream push.Body
 	if u := a.upgrade; u != nil {
-		stream = u.accept(a.w.Header(), sub.Stream(a.holder, u.session.Encoder()))
+		stream = u.accept(a.w.Header(), sub.Stream(a.holder, a.socketEncoder()))
 	} else if a.wanted.Mirror {
 		stream = a.replicate()
 	} else {

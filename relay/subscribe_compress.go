@@ -18,6 +18,9 @@ type Compress struct {
 	// List the topics whose events contain a secret together with text that a stranger can choose: the length of the
 	// compressed stream tells how similar they are (breachattack.com).
 	Except []string
+
+	// WebSocket has the relay accept permessage-deflate (RFC 7692) from new connections.
+	WebSocket bool
 }
 
 func (c *Compress) newDeflater() (*ringbuf.Deflater, error) {

@@ -21,7 +21,7 @@ import (
 // socketMessageBytes is the size of a message that any WebSocket client may send.
 const socketMessageBytes = 64 << 10
 
-func (r *Relay) newSocketConfig() *websocket.Config {
+func (r *Relay) newSocketConfig(deflater *ringbuf.Deflater) *websocket.Config {
 	open := promauto.With(r.config.Metrics).NewGauge(prometheus.GaugeOpts{
 		Name: "freshet_relay_websockets", Help: "Open streams over WebSocket.",
 	})
@@ -39,6 +39,7 @@ func (r *Relay) newSocketConfig() *websocket.Config {
 		Go:           r.background.Go,
 		Exceeded:     func(name string) { hits.WithLabelValues(name).Inc() },
 		Counted:      func(delta int) { open.Add(float64(delta)) },
+		Deflate:      deflater.DeflateAfter,
 	}
 }
 
@@ -47,7 +48,8 @@ type upgrade struct {
 	handshake websocket.Handshake
 	session   *websocket.Session
 	client    *socketClient
-	browser   bool // it cannot see the status of a failed handshake
+	browser   bool             // it cannot see the status of a failed handshake
+	offer     *websocket.Offer // of compression; nil = none, or Compress.WebSocket is off
 }
 
 // checkUpgrade validates the handshake and its origin, if the request asks for a WebSocket. It leaves
@@ -100,7 +102,10 @@ func (a *arrival) checkUpgrade() *Problem {
 
 	req.Header.Del("Accept") // a refusal must not be the one for an EventSource
 	a.request = req
-	a.upgrade = &upgrade{handshake, websocket.NewSession(r.sockets), client, browser}
+	a.upgrade = &upgrade{handshake: handshake, session: websocket.NewSession(r.sockets), client: client, browser: browser}
+	if r.policy.Load().compressesSockets {
+		a.upgrade.offer = websocket.ParseOffer(req.Header)
+	}
 	query := req.URL.Query()
 	if query.Get("heartbeat") == "true" {
 		a.upgrade.session.ShowHeartbeats()
@@ -124,6 +129,16 @@ func isOwnOrigin(origin string, req *http.Request) bool {
 func isSocketOrigin(origin string, req *http.Request) bool {
 	u, err := url.Parse(origin)
 	return err == nil && (u.Scheme == "ws" || u.Scheme == "wss") && strings.EqualFold(u.Hostname(), (&url.URL{Host: req.Host}).Hostname())
+}
+
+// socketEncoder decides whether a finished subscription's WebSocket is compressed, and returns its encoder.
+func (a *arrival) socketEncoder() topic.Encoder {
+	u := a.upgrade
+	if u.offer == nil || a.subscription.IsUncompressed() { // else the client would compress what it publishes there
+		return u.session.Encoder()
+	}
+	// One topic may have secrets, and another a stranger's text.
+	return u.session.Compress(*u.offer, a.w.Header(), a.isPersonal())
 }
 
 // accept sets the headers of the response, and returns the body that sends stream.

@@ -7,14 +7,21 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gobwas/ws"
 	"github.com/gobwas/ws/wsutil"
+
+	"freshet/relay/internal/websocket/deflatetest"
 )
 
-func TestWebSocketOverHTTP3(t *testing.T) {
+func TestWebSocketOverHTTP3(t *testing.T) { testWebSocketOverHTTP3(t, Compress{}) }
+
+func TestCompressedWebSocketOverHTTP3(t *testing.T) {
+	testWebSocketOverHTTP3(t, Compress{WebSocket: true})
+}
+
+func testWebSocketOverHTTP3(t *testing.T, compress Compress) {
 	t.Parallel()
 	log := new(lines)
-	r := serveRelay(t, Config{Origins: []string{pageOrigin}, LogRequests: 1, Log: slog.New(slog.NewJSONHandler(log, nil))})
+	r := serveRelay(t, Config{Compress: compress, Origins: []string{pageOrigin}, LogRequests: 1, Log: slog.New(slog.NewJSONHandler(log, nil))})
 	var h3 protocol
 	for _, p := range r.protocols(t) {
 		if p.name == "h3" {
@@ -31,6 +38,7 @@ func TestWebSocketOverHTTP3(t *testing.T) {
 		}
 		req.Proto = "websocket"
 		req.Header = http.Header{"Sec-Websocket-Version": {version}, "Sec-Websocket-Protocol": {"freshet"}, "Origin": {origin}}
+		req.Header.Set("Sec-WebSocket-Extensions", "permessage-deflate")
 		res, err := h3.client.Do(req)
 		if err != nil {
 			t.Fatal(err)
@@ -38,12 +46,14 @@ func TestWebSocketOverHTTP3(t *testing.T) {
 		t.Cleanup(func() { res.Body.Close() })
 		return res, input
 	}
-	want := func(res *http.Response, part string) {
+	decoder := deflatetest.Decoder{Window: 32 << 10}
+	want := func(res *http.Response, part string) (compressed bool) {
 		t.Helper()
-		header, err := ws.ReadHeader(res.Body)
-		if payload, _ := io.ReadAll(io.LimitReader(res.Body, header.Length)); err != nil || !strings.Contains(string(payload), part) {
+		payload, compressed, err := decoder.Next(res.Body)
+		if err != nil || !strings.Contains(payload, part) {
 			t.Fatalf("got %q, %v; want %q", payload, err, part)
 		}
+		return compressed
 	}
 	subscribers := func() float64 { return metric(t, r.Relay, "freshet_relay_http3_subscribers", "") }
 
@@ -55,8 +65,12 @@ func TestWebSocketOverHTTP3(t *testing.T) {
 	if n := subscribers(); n != 1 {
 		t.Errorf("%v subscribers over HTTP/3, want 1", n)
 	}
-	publishNumbers(t, r.Relay, "a", 1, 1)
+	publishNumbers(t, r.Relay, "a", 1, 2)
 	want(res, `"data":"1"`)
+	negotiated := res.Header.Get("Sec-WebSocket-Extensions") == "permessage-deflate"
+	if compressed := want(res, `"data":"2"`); compressed != compress.WebSocket || negotiated != compressed {
+		t.Errorf("compressed: %v, after %v", compressed, res.Header)
+	}
 	if err := wsutil.WriteClientText(input, []byte(`{"ping":7}`)); err != nil {
 		t.Fatal(err)
 	}

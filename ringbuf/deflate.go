@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/klauspost/compress/flate"
+	"golang.org/x/time/rate"
 
 	"freshet/ringbuf/internal/smallflate"
 )
@@ -36,6 +37,8 @@ type Deflater struct {
 	// fillTokens holds a token for each goroutine that compresses older events. There are fewer tokens than coders, so
 	// that new events do not wait.
 	fillTokens chan struct{}
+
+	pairs pairCache // see DeflateAfter
 
 	mu       sync.Mutex // guards what follows
 	returned sync.Cond  // a coder has become idle
@@ -89,6 +92,7 @@ func NewDeflater(c Compression) (*Deflater, error) {
 	d.minCoders = min(max(2, runtime.GOMAXPROCS(0)), c.Memory/2/coderSize)
 	d.maxCoders = max(d.minCoders, c.Memory/coderShare/coderSize)
 	d.used.Store(int64(d.minCoders) * coderSize)
+	d.pairs.budget = rate.NewLimiter(pairTextPerSecond, pairTextPerSecond)
 	d.returned.L = &d.mu
 	d.fillTokens = make(chan struct{}, d.minCoders/2)
 	return d, nil

@@ -42,7 +42,7 @@ var mayImport = map[string][]string{
 	"freshet/origin/delta":               {},
 	"freshet/origin/sse":                 {},
 	"freshet/cluster":                    {"freshet/cluster/...", "freshet/ringbuf", "freshet/origin/sse", "golang.org/x/net/...", "github.com/prometheus/...", "github.com/hashicorp/...", "golang.org/x/sys/unix", "github.com/cespare/xxhash/v2", "github.com/klauspost/compress/..."},
-	"freshet/ringbuf":                    {"freshet/ringbuf/internal/...", "github.com/klauspost/compress/...", "github.com/google/btree"},
+	"freshet/ringbuf":                    {"freshet/ringbuf/internal/...", "golang.org/x/time/rate", "github.com/klauspost/compress/...", "github.com/google/btree"},
 }
 
 // toolPackages are the developers' tools. Only tests and other tools may import them.

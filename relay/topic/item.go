@@ -57,3 +57,11 @@ type Encoder interface {
 	// Heartbeat returns what to send after a silence. The caller does not change it.
 	Heartbeat() []byte
 }
+
+// A compressor is an Encoder whose events can refer to those that it has sent before.
+type compressor interface {
+	// AppendCompressed replaces Append for the events of topics that Config.Uncompressed does not exclude
+	// at that moment. Its result is sent unless Discard is the next call, or the stream is cut.
+	AppendCompressed(dst []byte, it *Item) []byte
+	Discard()
+}

@@ -168,9 +168,18 @@ func (b *batch) offer(r *reader, id []byte) bool {
 		b.item.ID = b.places
 	}
 	before := len(b.text)
-	b.text = b.encoder.Append(b.text, &b.item)
+	c, canCompress := b.encoder.(compressor)
+	compresses := canCompress && b.item.Kind == ItemEvent && !r.sub.topic.isUncompressed()
+	if compresses {
+		b.text = c.AppendCompressed(b.text, &b.item)
+	} else {
+		b.text = b.encoder.Append(b.text, &b.item)
+	}
 	if before > 0 && len(b.text) > max(b.max, before) || b.page != nil && !b.page.accept(&b.item, b.index) {
 		b.text = b.text[:before]
+		if compresses {
+			c.Discard()
+		}
 		return false
 	}
 	if r.atOriginID = false; r.merged || b.page != nil {

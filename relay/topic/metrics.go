@@ -114,7 +114,7 @@ func newMetrics(s *Set) *metrics {
 	counter("freshet_relay_gzip_text_bytes_total", "Bytes of the events compressed, before.", func() uint64 { return uint64(gzip().Text) })
 	counter("freshet_relay_gzip_bytes_total", "Bytes of the events compressed, after.", func() uint64 { return uint64(gzip().Bytes) })
 	counter("freshet_relay_gzip_refused_total", "Events not compressed because compress.memory was reached.", func() uint64 { return uint64(gzip().Refused) })
-	counter("freshet_relay_gzip_hurried_total", "Old events not compressed because the subscriber that asked for them did not wait.", func() uint64 { return uint64(gzip().Hurried) })
+	counter("freshet_relay_gzip_hurried_total", "Events not compressed because that would have delayed subscribers.", func() uint64 { return uint64(gzip().Hurried) })
 	for form, counter := range map[string]func(*delivered) *atomic.Uint64{
 		"shared": func(d *delivered) *atomic.Uint64 { return &d.shared },
 		"stored": func(d *delivered) *atomic.Uint64 { return &d.stored },

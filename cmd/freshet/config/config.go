@@ -133,6 +133,8 @@ type Compress struct {
 	Window Bytes    `key:"window"`
 	Memory Bytes    `key:"memory"`
 	Except []string `key:"except"` // topics, with * for any characters; those after a ! are compressed all the same
+
+	WebSocket bool `key:"websocket"` // accept permessage-deflate
 }
 
 // Publish says who may publish.

@@ -129,6 +129,7 @@ compress:                     # gzip; each event is compressed once for all subs
   except: []                  # topics that are not compressed. * matches any characters, and
                               # "!scores/*" negates earlier patterns. List topics that mix secrets with
                               # untrusted text (BREACH)
+  websocket: false            # compress WebSockets too (permessage-deflate). Test Apple's clients first
 
 publish:
   tokens: []                  # bearer tokens that may publish and end topics; without any, publishing

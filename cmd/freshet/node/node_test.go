@@ -29,6 +29,7 @@ func TestRelayConfigIsComplete(t *testing.T) {
 	c.Dev = true
 	c.Listen.IOUring = false
 	c.Compress.Except = []string{"c"}
+	c.Compress.WebSocket = true
 	c.Listen.AdminToken = "a"
 	c.Listen.AdminHosts = []string{"b"}
 	c.Listen.Proxies = []string{"::1"}

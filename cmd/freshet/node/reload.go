@@ -19,7 +19,7 @@ import (
 
 // Reloadable are the keys and sections that can change while a relay runs.
 var Reloadable = []string{
-	"publish.tokens", "access", "cors", "cdn", "compress.except", "log.level", "log.requests", "log.authenticated",
+	"publish.tokens", "access", "cors", "cdn", "compress.except", "compress.websocket", "log.level", "log.requests", "log.authenticated",
 	"feeds", "views", "limits.connections", "limits.subscribers", "limits.publishes", "limits.address_share",
 	"limits.handshakes", "limits.memory", "topics.rules", "topics.ids", "mirror.token", "mirror.token_file", "listen.admin_token",
 }

@@ -78,3 +78,15 @@ func appendHeader(dst []byte, op ws.OpCode, length int) []byte {
 	_ = ws.WriteHeaderBuffer(io.Discard, h, dst[len(dst):]) // it builds the header in that buffer
 	return dst[:len(dst)+ws.HeaderSize(h)]
 }
+
+// payloadOf returns what follows the header of one of the relay's frames (RFC 6455, section 5.2).
+func payloadOf(frame []byte) []byte {
+	const lengthIn16Bits, lengthIn64Bits = 126, 127
+	switch frame[1] {
+	case lengthIn16Bits:
+		return frame[4:]
+	case lengthIn64Bits:
+		return frame[10:]
+	}
+	return frame[2:]
+}

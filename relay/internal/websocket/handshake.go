@@ -82,7 +82,7 @@ func ParseHandshake(r *http.Request) (Handshake, error) {
 	return h, nil
 }
 
-// Accept sets the headers of the response. It confirms no extension.
+// Accept sets the headers of the response.
 func (h Handshake) Accept(header http.Header) {
 	// Spelled as in the RFC, because some embedded clients compare names exactly.
 	fields := map[string][]string(header)

@@ -7,6 +7,22 @@
 // The engine owns a [Session], as it does any push.Body. A connection has no goroutine, except while
 // one of its publishes is being committed. It is not read meanwhile, nor while replies pile up, so
 // messages take effect in order and a fast client meets TCP backpressure instead of a queue.
+//
+// # Compression
+//
+// With permessage-deflate (RFC 7692), no connection has a compressor. An event refers only to the one
+// before it, so its blocks depend on those two texts alone, and Config.Deflate makes them once for all
+// who get the same two in a row. Other messages go uncompressed, which leaves the client's window as it is.
+//
+// A message's head, with topic and id, can differ between viewers: the id has their places in a state
+// and in other topics. Those parts repeat the head before, so they are masked, and the blocks copy them
+// from the client's window without knowing them:
+//
+//	before  {"topic":"quotes","id":"0.q-17,u-5","key":"A","data":"1.5"}
+//	event   {"topic":"quotes","id":"0.q-18,u-5","key":"B","data":"2.5"}
+//	shared  ·····························8······"key":"B","data":"2.5"}
+//
+// An event that may not refer to the one before has its head stored, and shares the rest.
 package websocket
 
 import (
@@ -28,6 +44,8 @@ type Config struct {
 	Go       func(func())       // runs a publish in a goroutine
 	Exceeded func(limit string) // counts a connection that is closed because of LimitRate or LimitSize
 	Counted  func(delta int)    // counts open sessions
+
+	Deflate func(before, text []byte) []byte // see ringbuf.Deflater.DeflateAfter
 
 	cache eventCache
 }
@@ -52,6 +70,8 @@ type Session struct {
 	config  *Config
 	handler Handler
 	waker   duplex.Waker
+
+	inflater *inflater // nil = compression was not negotiated
 
 	input   *input   // nil between messages, so that a viewer costs little
 	paidTo  int64    // rate limit: when the client's messages so far are paid off; see charge

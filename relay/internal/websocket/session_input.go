@@ -44,7 +44,7 @@ func (s *Session) Receive(p []byte) {
 		if len(p) == 0 {
 			return
 		}
-		s.input = new(input)
+		s.input = &input{decoder: decoder{inflater: s.inflater}}
 	}
 	in := s.input
 	select {
@@ -84,7 +84,7 @@ func (s *Session) handleFrame(f frame) {
 	switch {
 	case f.op == ws.OpClose:
 		s.closure = echoClose(f.payload)
-	case !s.charge(1 + len(f.payload)/bytesPerCost):
+	case !s.charge(1 + max(len(f.payload), f.deflatedSize)/bytesPerCost):
 		s.config.Exceeded(LimitRate)
 		s.closure = &Closure{ws.StatusPolicyViolation,
 			fmt.Sprintf("more than %d messages per second (limits.%s)", s.config.Rate, LimitRate)}

@@ -72,7 +72,7 @@ func rangeToken(first, value, group int) token {
 	}
 }
 
-// appendTo appends the block in its shortest form, and an empty stored block.
+// appendTo appends the block in its shortest form, and an empty stored block. A nil text rules out the stored form.
 func (b *block) appendTo(dst, text []byte) []byte {
 	b.tokens = append(b.tokens, token{symbol: endOfBlock})
 	codes, size := &fixedCodes, sizeOf(b.tokens, fixedCodes[:])
@@ -84,7 +84,7 @@ func (b *block) appendTo(dst, text []byte) []byte {
 	}
 	w := bitWriter{out: dst}
 	switch {
-	case 3+size > 8*(5+len(text)):
+	case text != nil && 3+size > 8*(5+len(text)):
 		w.writeStored(text)
 	case codes == &fixedCodes:
 		w.write(fixedBlock, 3)

@@ -48,12 +48,22 @@ func (e *Encoder) Reset(dictionary []byte) {
 // Append appends blocks with the text, which then joins the history. As after a flate writer's Flush,
 // the last block is an empty stored one, and none is final. Append panics beyond MaxText or MaxHistory.
 func (e *Encoder) Append(dst, text []byte) []byte {
+	e.beginBlock(text)
+	e.addText(text)
+	return e.block.appendTo(dst, text)
+}
+
+func (e *Encoder) beginBlock(text []byte) {
 	if len(text) > MaxText || e.size > MaxHistory {
 		panic("smallflate: the text or the history is too long")
 	}
+	e.block.reset()
+}
+
+// addText adds a text to the block and to the history.
+func (e *Encoder) addText(text []byte) {
 	at := e.size
 	e.size += copy(e.buffer[at:], text)
-	e.block.reset()
 	for at < e.size {
 		best := e.longestMatch(at, minMatch-1)
 		for best.length > 0 && best.length < goodMatch {
@@ -74,7 +84,6 @@ func (e *Encoder) Append(dst, text []byte) []byte {
 			at += best.length
 		}
 	}
-	return e.block.appendTo(dst, text)
 }
 
 // A match repeats length bytes from distance bytes before. The zero value is none.

@@ -56,7 +56,7 @@ type Settings struct {
 	Retry     time.Duration
 }
 
-// A Relay is a single relay without history.
+// A Relay is a single relay without history. It does not compress WebSockets, since a Proxy edits their frames.
 type Relay struct {
 	*relay.Relay
 	Address string
