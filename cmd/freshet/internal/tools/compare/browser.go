@@ -86,8 +86,13 @@ func (t *trial) batchCost(viewers string) {
 type gunzipper struct {
 	begun   bool // the header is skipped
 	pending []byte
-	window  []byte
+	window  deflateWindow
 }
+
+const (
+	emptyBlock = "\x00\x00\xff\xff"
+	finalBlock = "\x01" + emptyBlock
+)
 
 var inflaters = sync.Pool{New: func() any { return flate.NewReader(nil) }}
 
@@ -96,8 +101,6 @@ func (g *gunzipper) decode(p []byte) ([]byte, error) {
 	const (
 		headerBytes = 10
 		windowBytes = 4 << 10 // the default compress.window
-		emptyBlock  = "\x00\x00\xff\xff"
-		finalBlock  = "\x01" + emptyBlock
 	)
 	g.pending = append(g.pending, p...)
 	if !bytes.HasSuffix(g.pending, []byte(emptyBlock)) {
@@ -108,11 +111,19 @@ func (g *gunzipper) decode(p []byte) ([]byte, error) {
 	if !g.begun {
 		g.begun, blocks = true, blocks[headerBytes:]
 	}
-	g.window = g.window[max(0, len(g.window)-windowBytes):]
+	return g.window.inflate(blocks, windowBytes)
+}
+
+// A deflateWindow is the end of the text that a viewer has decoded.
+type deflateWindow []byte
+
+// inflate decodes blocks that end with finalBlock, and refer at most size bytes back.
+func (w *deflateWindow) inflate(blocks []byte, size int) ([]byte, error) {
+	history := (*w)[max(0, len(*w)-size):]
 	inflater := inflaters.Get().(io.Reader)
 	defer inflaters.Put(inflater)
-	resetErr := inflater.(flate.Resetter).Reset(bytes.NewReader(blocks), g.window)
+	resetErr := inflater.(flate.Resetter).Reset(bytes.NewReader(blocks), history)
 	text, err := io.ReadAll(inflater)
-	g.window = append(g.window, text...)
+	*w = append(history, text...)
 	return text, errors.Join(resetErr, err)
 }

@@ -38,8 +38,8 @@ func TestEveryScenario(t *testing.T) {
 		t.Fatal(err)
 	}
 	table, _ := os.ReadFile(filepath.Join(dir, "comparison.md"))
-	if rows := strings.Count(string(table), "\n| "); rows != 81 || strings.Contains(string(table), "NaN") {
-		t.Errorf("want 81 rows of figures, got %d:\n%s", rows, table)
+	if rows := strings.Count(string(table), "\n| "); rows != 111 || strings.Contains(string(table), "NaN") {
+		t.Errorf("want 111 rows of figures, got %d:\n%s", rows, table)
 	}
 }
 

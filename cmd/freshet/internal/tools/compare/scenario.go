@@ -31,6 +31,8 @@ type setup struct {
 	oneThread bool          // and not one for each core
 	rsa       bool          // the key is RSA-4096
 	settings  []string      // of freshet
+
+	compressor string // of Bun's WebSockets: "shared" or "dedicated"; "" = none
 }
 
 var scenarios = append([]scenario{
@@ -46,7 +48,7 @@ var scenarios = append([]scenario{
 	{name: "cdn", run: cdn, setup: cdnSetup},
 	{name: "ws-fanout", run: websocketFanout, peer: bunName, setup: setup{webSocket: true}},
 	{name: "ws-post", run: websocketPost, peer: bunName, setup: setup{webSocket: true}},
-}, slices.Concat(overloadScenarios, browserScenarios, rateScenarios(), feedScenarios(), historyScenarios, pulseScenarios)...)
+}, slices.Concat(quoteScenarios, overloadScenarios, browserScenarios, rateScenarios(), feedScenarios(), historyScenarios, pulseScenarios)...)
 
 // deliveryCost measures a steady load. It returns the CPU time per delivery, and the deliveries.
 func (t *trial) deliveryCost(connections, streams, topics, perSecond int) (float64, []delivery) {

@@ -73,10 +73,12 @@ func snapshot(t *trial) {
 }
 
 // quote returns about 150 bytes of JSON, which compress as a provider's quotes do.
-func quote(random *rand.Rand, symbol int) string {
+func quote(random *rand.Rand, symbol int) string { return quoteAt(random, symbol, time.Now()) }
+
+func quoteAt(random *rand.Rand, symbol int, at time.Time) string {
 	price := 10 + 490*random.Float64()
 	return fmt.Sprintf(`{"symbol":"S%04d","exchange":"XNAS","currency":"USD","bid":%.2f,"ask":%.2f,"last":%.2f,"volume":%d,"status":"open","time":%d}`,
-		symbol, price-0.01, price+0.01, price, random.IntN(1e6), time.Now().UnixMilli())
+		symbol, price-0.01, price+0.01, price, random.IntN(1e6), at.UnixMilli())
 }
 
 // changeQuotes publishes quotes of random symbols until ctx ends.

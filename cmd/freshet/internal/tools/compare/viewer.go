@@ -29,6 +29,8 @@ type audience struct {
 	roundTrip time.Duration // that is added to each TLS handshake
 	fail      func(error)   // reports a broken connection or a wrong event
 
+	windowBytes int // of text that a WebSocket keeps for permessage-deflate; 0 = it does not offer that
+
 	delivered atomic.Int64
 	received  atomic.Int64 // bytes of streams
 
@@ -56,6 +58,8 @@ type stream struct {
 	partial []byte
 	open    bool
 	gzip    *gunzipper // nil = the response is not compressed
+
+	check func(block []byte) error // replaces that of numbered events; nil = none
 }
 
 // receive takes the next bytes of a stream, cut anywhere.
@@ -76,6 +80,12 @@ func (a *audience) receive(s *stream, p []byte) error {
 			return nil
 		}
 		rest = after
+		if s.check != nil {
+			if err := s.check(block); err != nil {
+				return err
+			}
+			continue
+		}
 		_, data, isEvent := bytes.Cut(block, []byte("data: #"))
 		s.open = s.open || isEvent || !a.fromState
 		if !isEvent {

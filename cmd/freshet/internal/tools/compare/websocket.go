@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/tls"
 	_ "embed"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -15,6 +16,7 @@ import (
 	"path/filepath"
 
 	"github.com/gobwas/ws"
+	"github.com/gobwas/ws/wsflate"
 	"github.com/gobwas/ws/wsutil"
 )
 
@@ -24,12 +26,12 @@ const bunName = "Bun"
 var bunScript []byte
 
 func bun(binary string) contender {
-	return contender{name: bunName, start: func(ctx context.Context, dir string, _ setup) (*server, error) {
+	return contender{name: bunName, start: func(ctx context.Context, dir string, s setup) (*server, error) {
 		script := filepath.Join(dir, "bun.js")
 		if err := os.WriteFile(script, bunScript, 0o600); err != nil {
 			return nil, err
 		}
-		cmd := exec.CommandContext(ctx, binary, script, filepath.Join(dir, "tls.pem"))
+		cmd := exec.CommandContext(ctx, binary, script, filepath.Join(dir, "tls.pem"), s.compressor)
 		cmd.Env = append(os.Environ(), "NODE_ENV=production", "DO_NOT_TRACK=1")
 		return startChild(cmd)
 	}}
@@ -50,15 +52,35 @@ func websocketPost(t *trial) {
 
 // watchWebSocket opens a viewer that reads until ctx ends.
 func (a *audience) watchWebSocket(ctx context.Context, path string) error {
+	var s stream
+	_, err := a.readWebSocket(ctx, path, func(message []byte) error {
+		_, data, isEvent := bytes.Cut(message, []byte("#"))
+		if !isEvent {
+			return nil
+		}
+		data, _, _ = bytes.Cut(data, []byte(`"`)) // freshet wraps it in JSON
+		return a.count(&s, data)
+	})
+	return err
+}
+
+// readWebSocket opens a WebSocket, passes its messages to check until ctx ends, and returns its TCP connection.
+func (a *audience) readWebSocket(ctx context.Context, path string, check func([]byte) error) (net.Conn, error) {
 	config := clientTLS.Clone()
 	config.NextProtos = []string{"http/1.1"}
 	dialer := ws.Dialer{Timeout: stallLimit, TLSClient: func(tcp net.Conn, _ string) net.Conn {
 		closeWith(ctx, tcp)
 		return tls.Client(tcp, config)
 	}}
-	conn, buffered, _, err := dialer.Dial(ctx, "wss://"+a.address+path)
+	if a.windowBytes > 0 {
+		dialer.Extensions = append(dialer.Extensions, wsflate.Parameters{}.Option())
+	}
+	conn, buffered, handshake, err := dialer.Dial(ctx, "wss://"+a.address+path)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	if len(handshake.Extensions) != len(dialer.Extensions) {
+		return nil, errors.New("the server has declined compression")
 	}
 	socket := struct {
 		io.Reader
@@ -67,19 +89,32 @@ func (a *audience) watchWebSocket(ctx context.Context, path string) error {
 	if buffered != nil {
 		socket.Reader = buffered
 	}
-	go func() {
-		var s stream
-		for {
-			message, err := wsutil.ReadServerText(socket)
-			if _, data, isEvent := bytes.Cut(message, []byte("#")); err == nil && isEvent {
-				data, _, _ = bytes.Cut(data, []byte(`"`)) // freshet wraps it in JSON
-				err = a.count(&s, data)
-			}
-			if err != nil {
-				a.fail(fmt.Errorf("viewer: %w", err))
-				return
-			}
+	go func() { a.fail(fmt.Errorf("viewer: %w", a.readMessages(socket, check))) }()
+	return conn.(*tls.Conn).NetConn(), nil
+}
+
+// readMessages reads until an error. Neither server fragments its messages.
+func (a *audience) readMessages(socket io.ReadWriter, check func([]byte) error) error {
+	var window deflateWindow
+	for {
+		header, err := ws.ReadHeader(socket)
+		if err != nil {
+			return err
 		}
-	}()
-	return nil
+		message := make([]byte, header.Length, int(header.Length)+len(emptyBlock+finalBlock))
+		_, err = io.ReadFull(socket, message)
+		if err == nil && header.Rsv1() {
+			message, err = window.inflate(append(message, emptyBlock+finalBlock...), a.windowBytes)
+		}
+		switch {
+		case err != nil:
+		case header.OpCode.IsControl():
+			err = wsutil.HandleServerControlMessage(socket, wsutil.Message{OpCode: header.OpCode, Payload: message})
+		default:
+			err = check(message)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
