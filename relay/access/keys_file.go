@@ -1,6 +1,7 @@
 package access
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/rsa"
@@ -15,6 +16,7 @@ import (
 
 // readPEM replaces the public keys by those of a file.
 func (k *keys) readPEM(text []byte) error {
+	text = bytes.ReplaceAll(text, []byte("\uFEFF"), nil) // concatenated files have several BOMs
 	var keys []any
 	var set jwt.VerificationKeySet
 	for {

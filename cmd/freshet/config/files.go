@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
+
+	"freshet/cluster/pemfile"
 )
 
 // Authorities returns the system's authorities, and those in the PEM file that a setting names.
 func Authorities(name, path string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(path)
+	pem, err := pemfile.Read(path)
 	if err != nil {
 		return nil, MissingFile(name, path, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"freshet/cluster/pemfile"
 	"freshet/cmd/freshet/config"
 	"freshet/cmd/freshet/internal/transform"
 	"freshet/origin"
@@ -174,7 +175,7 @@ func feedTLS(c config.Feed) (*tls.Config, error) {
 	}
 	if c.Cert != "" {
 		load := func() (*tls.Certificate, error) {
-			pair, err := tls.LoadX509KeyPair(c.Cert, c.Key)
+			pair, err := pemfile.LoadKeyPair(c.Cert, c.Key)
 			if err != nil {
 				return nil, fmt.Errorf("cert %s and key %s: %w", c.Cert, c.Key, err)
 			}

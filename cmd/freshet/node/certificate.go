@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"freshet/cluster/pemfile"
 	"freshet/cmd/freshet/config"
 )
 
@@ -78,7 +79,7 @@ func (c *certificate) reload(force bool) (renewed bool, err error) {
 	if err != nil || same && !force {
 		return false, err
 	}
-	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
+	pair, err := pemfile.LoadKeyPair(c.certFile, c.keyFile)
 	if err != nil {
 		return false, fmt.Errorf("%s.cert %s and %s.key %s: %w", c.setting, c.certFile, c.setting, c.keyFile, err)
 	}
