@@ -3,13 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"flag"
 	"fmt"
 	"math"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
 
@@ -30,6 +28,7 @@ claim. That claim has whole seconds, so -subject waits for the next one.
 	freshet revoke -token "$TOKEN"
 
 Pass the token, a link or Bearer header that has it, or its id, which "freshet token -show" prints.
+If the text has several tokens, as a Cookie header can, each is revoked.
 Tokens of publish.tokens can be revoked too. A revocation lasts 30 days, or until a JWT that you
 pass expires, if that is later. For a user's tokens or an id, give a longer lifetime with -for.
 At a mirror, the command affects only that mirror. With history.dir, the revocation is
@@ -61,42 +60,83 @@ func (r *revokeFlags) run(ctx context.Context, t *cli.Terminal) error {
 	if hasJWTHeader(r.subject) {
 		return cli.Misuse("-subject takes a user, and this looks like a JWT: pass it with -token")
 	}
-	literal := findToken(r.token)
-	token, damaged := mendJWT(literal, r.token)
-	claims, _ := access.Config{}.Inspect(token) // empty unless it is a JWT
-	query := url.Values{"token": tokenIDs(token)}
-	if token != literal {
-		query.Add("token", access.TokenID(literal)) // a publish token can contain a JWT
+	var err error
+	if r.subject != "" {
+		err = r.revoke(ctx, t, revocation{
+			query: url.Values{"subject": {r.subject}},
+			what:  fmt.Sprintf("all tokens issued so far to %q", r.subject),
+		})
+	} else {
+		err = r.revokePasted(ctx, t)
 	}
-	if literal != r.token {
-		query.Add("token", access.TokenID(r.token)) // or look like a link or a cookie
-	}
-	what := "the publish token or token id that was given (it is not a JWT)"
-	var left time.Duration // until the token expires
-	switch {
-	case r.subject != "":
-		query = url.Values{"subject": {r.subject}}
-		what = fmt.Sprintf("all tokens issued so far to %q", r.subject)
-	case claims.ExpiresAt != nil:
-		what = fmt.Sprintf("the JWT with the id %q and the subject %q", query.Get("token"), claims.Subject)
-		left = time.Until(time.Unix(min(claims.ExpiresAt.Unix(), math.MaxUint32), 0)) // relays store 32 bits
-	}
-	const margin = time.Minute // for the relays' clocks
-	query.Set("for", cmp.Or(r.valid, fmt.Sprintf("%.0fs", max(usualRevocation, left+margin).Seconds())))
-	if err := r.admin.Post(ctx, t, "/revoke?"+query.Encode(), nil); err != nil {
+	if err != nil {
 		return err
-	}
-	if damaged { // only now, since a publish token can look like this
-		return errors.New("this looks like a damaged JWT, and no JWT was revoked: pass one whole token, or use -subject " +
-			"(if it is a token of publish.tokens, it was revoked)")
-	}
-	lasts, _ := config.ParseDuration(query.Get("for")) // the relay has accepted it
-	fmt.Fprintf(t.Stdout, "revoked at least until %s: %s\n", time.Now().Add(lasts).UTC().Format(time.RFC3339), what)
-	if lasts < left {
-		t.Say("the token expires later, and works again after that date unless a longer revocation exists: repeat this without -for")
 	}
 	if r.isAtMirror(ctx, t) {
 		t.Say("this relay is a mirror, so this affects only that mirror: revoke at a relay of the cluster too")
+	}
+	return nil
+}
+
+// A revocation is one request to the relay.
+type revocation struct {
+	query url.Values
+	what  string        // for the report; "" = none
+	left  time.Duration // until the token expires; 0 = unknown
+}
+
+func revocationOf(token string) revocation {
+	ids := tokenIDs(token)
+	v := revocation{query: url.Values{"token": ids}, what: "the publish token or token id that was given (it is not a JWT)"}
+	claims, _ := access.Config{}.Inspect(token) // empty unless it is a JWT
+	if isJWT(token) {
+		v.what = fmt.Sprintf("the JWT with the id %q and the subject %q", ids[0], claims.Subject)
+	}
+	if claims.ExpiresAt != nil {
+		v.left = time.Until(time.Unix(min(claims.ExpiresAt.Unix(), math.MaxUint32), 0)) // relays store 32 bits
+	}
+	return v
+}
+
+// revokePasted revokes each token in the text of -token.
+func (r *revokeFlags) revokePasted(ctx context.Context, t *cli.Terminal) error {
+	pasted := parsePaste(r.token)
+	if len(pasted.tokens) > 1 {
+		t.Say("the text has %d tokens: revoking each", len(pasted.tokens))
+	}
+	for i, token := range pasted.tokens {
+		v := revocationOf(token)
+		if i == 0 {
+			for _, text := range pasted.lookalikes {
+				v.query.Add("token", access.TokenID(text))
+			}
+		}
+		if pasted.isDamaged && !isJWT(token) {
+			v.what = ""
+		}
+		if err := r.revoke(ctx, t, v); err != nil {
+			return err
+		}
+	}
+	if pasted.isDamaged { // only now, since a publish token can look like this
+		return errors.New("the text seems to have a damaged JWT, which was not revoked: pass that token whole, or use -subject " +
+			"(if it is a token of publish.tokens, it was revoked)")
+	}
+	return nil
+}
+
+func (r *revokeFlags) revoke(ctx context.Context, t *cli.Terminal, v revocation) error {
+	const margin = time.Minute // for the relays' clocks
+	v.query.Set("for", cmp.Or(r.valid, fmt.Sprintf("%.0fs", max(usualRevocation, v.left+margin).Seconds())))
+	if err := r.admin.Post(ctx, t, "/revoke?"+v.query.Encode(), nil); err != nil {
+		return err
+	}
+	lasts, _ := config.ParseDuration(v.query.Get("for")) // the relay has accepted it
+	if v.what != "" {
+		fmt.Fprintf(t.Stdout, "revoked at least until %s: %s\n", time.Now().Add(lasts).UTC().Format(time.RFC3339), v.what)
+	}
+	if lasts < v.left {
+		t.Say("the token expires later, and works again after that date unless a longer revocation exists: repeat this without -for")
 	}
 	return nil
 }
@@ -106,71 +146,4 @@ func (r *revokeFlags) isAtMirror(ctx context.Context, t *cli.Terminal) bool {
 	var metrics strings.Builder
 	err := r.admin.Get(ctx, t, "/metrics", &metrics)
 	return err == nil && strings.Contains(metrics.String(), "\nfreshet_mirror_up ")
-}
-
-var (
-	tokenInHeader = regexp.MustCompile(`(?i)\bbearer\s+([^\s"']+)`)
-	tokenInLink   = regexp.MustCompile(`(?:^|[?&;])access_token=([^&#\s"'>]+)`)
-	// A JWT in quotes or in a cookie.
-	tokenInText = regexp.MustCompile(`["'=](eyJ[\w-]+\.[\w-]+\.[\w-]+)`)
-	// A JWT, or the start of one.
-	dottedText = regexp.MustCompile(`eyJ[\w-]+(\.[\w-]+)*`)
-	jwtHeader  = regexp.MustCompile(`^\{.*"(alg|typ|kid)"`)
-)
-
-// findToken returns the token in a pasted text, which may be the token alone.
-func findToken(text string) string {
-	if match := tokenInLink.FindStringSubmatch(text); match != nil {
-		token, _ := url.PathUnescape(match[1]) // "" after an error
-		return cmp.Or(token, match[1])
-	}
-	for _, pattern := range []*regexp.Regexp{tokenInHeader, tokenInText} {
-		if match := pattern.FindStringSubmatch(text); match != nil {
-			return match[1]
-		}
-	}
-	return strings.TrimSpace(text)
-}
-
-// mendJWT returns the token that was found in a pasted text, or the text's only JWT if line breaks or
-// punctuation have spoiled that token. It reports whether the text has a JWT that it cannot mend.
-func mendJWT(found, text string) (token string, damaged bool) {
-	if isJWT(found) || !strings.Contains(found, "eyJ") {
-		return found, false
-	}
-	joined := strings.Join(strings.Fields(text), "")
-	candidates := dottedText.FindAllString(joined, -1)
-	if len(candidates) == 1 && isJWT(candidates[0]) {
-		return candidates[0], false
-	}
-	return found, hasJWTHeader(joined)
-}
-
-func isJWT(text string) bool {
-	c, err := access.Config{}.Inspect(text)
-	return (err == nil || c.ExpiresAt != nil) && !strings.ContainsAny(text, "\r\n") // base64 skips line breaks
-}
-
-// hasJWTHeader reports whether a JWT begins somewhere in text.
-func hasJWTHeader(text string) bool {
-	for _, candidate := range dottedText.FindAllString(text, -1) {
-		header, _, _ := strings.Cut(candidate, ".")
-		decoded, _ := base64.RawURLEncoding.DecodeString(header) // as far as it goes
-		if jwtHeader.Match(decoded) {
-			return true
-		}
-	}
-	return false
-}
-
-// tokenIDs returns the ids that relays may know the token by. The text may be an id itself.
-func tokenIDs(text string) []string {
-	c, err := access.Config{}.Inspect(text)
-	switch {
-	case err != nil && c.ExpiresAt == nil: // with exp, only its rights could not be read
-		return []string{text, access.TokenID(text)}
-	case c.ID != "":
-		return []string{c.ID}
-	}
-	return []string{access.SignedID(text), access.TokenID(text)} // publish.tokens can have the form of a signed token
 }

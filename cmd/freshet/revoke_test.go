@@ -32,14 +32,14 @@ func execute(t *testing.T, args ...string) string {
 func FuzzFindToken(f *testing.F) {
 	f.Add("ada")
 	f.Fuzz(func(t *testing.T, subject string) {
-		mendJWT(findToken(subject), subject)
+		parsePaste(subject)
 		token := signedWith(t, jwt.MapClaims{"sub": subject})
 		for _, form := range []string{
 			"@", " @\r\n", `"@"`, "Bearer @", "-H 'authorization: bearer @'", "Cookie: session=@; a=b",
 			"https://relay.example/events/a?access_token=@", "/events/a?from=state&access_token=@&b=c#d",
 		} {
-			got := findToken(strings.Replace(form, "@", token, 1))
-			if got != token {
+			got := parsePaste(strings.Replace(form, "@", token, 1)).tokens
+			if !slices.Equal(got, []string{token}) {
 				t.Errorf("found %q in %q", got, form)
 			}
 		}
@@ -98,7 +98,7 @@ func TestRevokeMispastedJWT(t *testing.T) {
 		{"-token", "Bearer " + token[:50] + "\r\n  " + token[50:], id, "the JWT with"},
 		{"-token", token[:len(token)-3], id, "the JWT with"},
 		{"-token", token[:50], access.TokenID(token[:50]), "damaged JWT"},
-		{"-token", token + "\n" + token, "", "damaged JWT"},
+		{"-token", token + "\n" + token, id, "the JWT with"},
 		{"-token", "eyJrIjoiYSJ9.b.c", access.TokenID("eyJrIjoiYSJ9.b.c"), "not a JWT"},
 		{"-token", "key_" + token, access.TokenID("key_" + token), "revoked at least"},
 		{"-token", "key=" + token, access.TokenID("key=" + token), "revoked at least"},
@@ -113,6 +113,30 @@ func TestRevokeMispastedJWT(t *testing.T) {
 		}
 		if c.id != "" && !slices.Contains(ids, c.id) || !strings.Contains(out, c.want) || strings.Contains(out, token[:20]) {
 			t.Errorf("%+v: revoked %q, and printed %s", c, ids, out)
+		}
+	}
+}
+
+func TestPasteWithSeveralTokens(t *testing.T) {
+	a := signedWith(t, jwt.MapClaims{"sub": "ada"})
+	b := signedWith(t, jwt.MapClaims{"sub": "bob", "exp": 4e9})
+	const encrypted = "eyJhbGciOiJkaXIiLCJlbmMiOiJBMjU2R0NNIn0..0123456789abcdef.text.tag"
+	for _, c := range []struct {
+		text      string
+		want      []string
+		isDamaged bool
+	}{
+		{"Cookie: profile=" + a + "; session=" + b, []string{a, b}, false},
+		{a + "\n" + b + "\n" + a, []string{a, b}, false},
+		{"-H 'Authorization: Bearer " + a + "' /events/t?access_token=" + strings.ReplaceAll(b, ".", "%2E"), []string{a, b}, false},
+		{"Bearer static\nCookie: session=" + b, []string{b, "static"}, false},
+		{"Bearer one\nBearer two", []string{"one", "two"}, false},
+		{"a=" + a + "; b=" + b[:50] + "\n" + b[50:], []string{a, b}, false},
+		{"a=" + encrypted + "; b=" + b, []string{b}, false},
+		{"a=" + a + "; b=" + b[:50], []string{a}, true},
+	} {
+		if got := parsePaste(c.text); !slices.Equal(got.tokens, c.want) || got.isDamaged != c.isDamaged {
+			t.Errorf("%+v: got %+v", c, got)
 		}
 	}
 }
