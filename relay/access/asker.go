@@ -18,7 +18,7 @@ const (
 	askTimeout  = 5 * time.Second
 	mostWaiting = 4096        // clients' questions without an answer; as many rechecks can wait
 	mostSubject = 256         // bytes of Freshet-Subject
-	logEvery    = time.Minute // shortest time between two log lines about missing answers
+	logEvery    = time.Minute // shortest time between two log lines of one kind
 )
 
 // An asker asks the application a limited number of questions at once. The others wait in a line, for as long as
@@ -39,8 +39,8 @@ type asker struct {
 	requests map[<-chan struct{}]*clientRequest // by the Done of their Request.Context
 	line     line
 	workers  int
-	logged   time.Time // when a missing answer was last logged
-	warned   time.Time // when a long line was
+
+	lastLogged struct{ failure, line, page, redirect time.Time } // for each kind of log line
 }
 
 // openQuestion is a question without an answer.
@@ -202,7 +202,7 @@ func (a *asker) openQuestions() int {
 }
 
 func (a *asker) warnOfLine() {
-	if a.mayLog(&a.warned) {
+	if a.mayLog(&a.lastLogged.line) {
 		a.log.Warn("access.ask did not keep up, so clients had to retry", "url", serverOf(a.url.String()),
 			"waiting", a.openQuestions(), "limits.questions", a.atOnce)
 	}
@@ -228,7 +228,7 @@ func (a *asker) work(ctx context.Context, first *openQuestion) {
 		a.close(x)
 		a.line.forgetPlace(x.key)
 		a.mu.Unlock()
-		log := err != nil && a.mayLog(&a.logged)
+		log := err != nil && a.mayLog(&a.lastLogged.failure)
 		if log && latest.mistake != nil {
 			a.log.Error("access.ask sent a malformed header, so clients were denied", "url", serverOf(a.url.String()), "error", err)
 		} else if log {
@@ -304,6 +304,7 @@ func (a *asker) request(ctx context.Context, q *question) (status int, header ht
 		return 0, nil, withoutURL(err)
 	}
 	defer res.Body.Close()
-	_, _ = io.CopyN(io.Discard, res.Body, 4<<10) // so that the connection can be used again
+	body, _ := io.ReadAll(io.LimitReader(res.Body, 4<<10)) // also so that the connection can be used again
+	a.warnOfResponse(res, body)
 	return res.StatusCode, res.Header, nil
 }
