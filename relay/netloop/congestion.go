@@ -64,7 +64,7 @@ func (l *loop) judgeSample() {
 		if before.place >= len(l.conns) || l.conns[before.place].number != before.number {
 			continue
 		}
-		if now, ok := l.conns[before.place].sendState(); ok {
+		if now, ok := l.conns[before.place].sendState(); ok && !now.HasVanished() {
 			connections++
 			if congestion.IsStuck(before.state, now) {
 				stuck++

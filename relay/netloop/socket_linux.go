@@ -116,6 +116,8 @@ func (s *fdSocket) sendState() (congestion.Socket, bool) {
 	return congestion.Socket{
 		Written: info.Bytes_acked + uint64(unacked), Acked: info.Bytes_acked,
 		ReceiverLimited: time.Duration(info.Rwnd_limited) * time.Microsecond,
+		IsBackingOff:    info.Backoff > 0,
+		SinceAck:        time.Duration(info.Last_ack_recv) * time.Millisecond,
 	}, err == nil
 }
 

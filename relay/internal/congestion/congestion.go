@@ -21,6 +21,8 @@ const (
 	// SampleSize is how many connections a relay looks at in one round.
 	SampleSize = 512
 
+	vanishedAfter = 10 * time.Second // see Socket.HasVanished
+
 	rounds = 6 // over which the share is taken
 
 	// A relay is congested from this share and number of stuck connections on, and until one of them has
@@ -37,7 +39,16 @@ type Socket struct {
 	ReceiverLimited time.Duration
 	// IsFull says that the relay has bytes which the kernel has not taken.
 	IsFull bool
+	// IsBackingOff says that a retransmission has timed out.
+	IsBackingOff bool
+	// SinceAck is the time since the client's last acknowledgement.
+	SinceAck time.Duration
 }
+
+// HasVanished reports whether the client seems to have left without closing, as a phone does when its
+// radio goes off. Such a socket says nothing about the network, and belongs in no sample. On a full
+// network, most clients still acknowledge something.
+func (s Socket) HasVanished() bool { return s.IsBackingOff && s.SinceAck >= vanishedAfter }
 
 // IsStuck reports whether the network has held a connection back between two looks at it. The kernel
 // holds little, so a fast stream can fall behind although all that it has written gets through. A

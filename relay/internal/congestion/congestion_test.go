@@ -25,6 +25,18 @@ func TestIsStuck(t *testing.T) {
 	}
 }
 
+func TestHasVanished(t *testing.T) {
+	for socket, want := range map[Socket]bool{
+		{SinceAck: time.Minute}:                          false, // a quiet topic
+		{IsBackingOff: true, SinceAck: 9 * time.Second}:  false, // a full network
+		{IsBackingOff: true, SinceAck: 10 * time.Second}: true,
+	} {
+		if got := socket.HasVanished(); got != want {
+			t.Errorf("%+v: got %v, want %v", socket, got, want)
+		}
+	}
+}
+
 func TestMonitor(t *testing.T) {
 	var m Monitor
 	for _, step := range []struct {
