@@ -27,6 +27,9 @@ func (b *pendingBatch) commitSnapshot(ctx context.Context) (batchReceipt, *Probl
 	if logs == nil {
 		return batchReceipt{}, newProblem(http.StatusNotImplemented, "this relay's logs take no snapshots")
 	}
+	if len(b.topics) == 0 {
+		b.warnOfEmptySnapshot()
+	}
 	if b.key != "" {
 		key = byKey + b.key + "\nsnapshot" // see retryKey
 	}
@@ -60,4 +63,12 @@ func (b *pendingBatch) commitSnapshot(ctx context.Context) (batchReceipt, *Probl
 		return batchReceipt{}, outcomes.problem("topics")
 	}
 	return receipt, nil
+}
+
+// warnOfEmptySnapshot logs a snapshot that names no topic. Its publisher probably meant to empty one.
+func (b *pendingBatch) warnOfEmptySnapshot() {
+	b.relay.emptySnapshots.Do(func() {
+		b.relay.config.Log.Warn("snapshot had no items, so it named no topic and removed no key", "address", b.who.client,
+			"advice", "to empty a topic, send one item with that topic, any key, and remove: true")
+	})
 }

@@ -3,9 +3,12 @@ package relay
 import (
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"freshet/cluster"
 	"freshet/origin/sse"
@@ -117,4 +120,27 @@ func TestSnapshotRepairsStreamsAndPages(t *testing.T) {
 			t.Errorf("%s: %s, want %s", c.query, got, c.want)
 		}
 	}
+}
+
+func TestSnapshotWithoutItemsIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		r := newTestRelay(t, Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
+		for _, step := range []struct {
+			after    time.Duration
+			body     string
+			warnings int
+		}{
+			{0, `{"topic":"t","key":"any","remove":true}`, 0},
+			{0, "[]", 1},
+			{time.Second, "[]", 1},
+			{time.Minute, "[]", 2},
+		} {
+			time.Sleep(step.after)
+			postSnapshot(t, r, 200, step.body)
+			if strings.Count(log.String(), "snapshot had no items") != step.warnings {
+				t.Fatalf("%+v: the log has\n%s", step, &log)
+			}
+		}
+	})
 }

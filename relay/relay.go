@@ -6,6 +6,9 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"freshet/relay/access"
 	"freshet/relay/audience"
@@ -51,6 +54,8 @@ type Relay struct {
 	turnedAway recentCount
 	headroom   headroom
 
+	emptySnapshots rate.Sometimes // limits the warnings about them
+
 	// How a relay ends, in this order.
 	stopping   atomic.Bool     // it must stop, and is not ready any more; it serves until it drains
 	untilYield context.Context // ends when another process takes over the listeners; see Yield
@@ -83,6 +88,7 @@ func New(config Config) (*Relay, error) {
 		connections: clients.NewQuota(config.Limits.Connections, config.Limits.AddressShare),
 		uncached:    newUncachedLog(config.Log),
 	}
+	r.emptySnapshots.Interval = time.Minute
 	if err := r.checkRules(config.Topics.Rules); err != nil {
 		return nil, err
 	}
