@@ -38,6 +38,15 @@ func prefersGzip(h http.Header) bool {
 	return gzip > 0 && gzip >= identity
 }
 
+// buffersGzip reports whether the client is a library that asks for gzip by default, and then holds the text
+// back until it has 8 or 16 KiB, or the response ends.
+func buffersGzip(h http.Header) bool {
+	// Programs often replace the agent of Ruby's Net::HTTP, but it inflates only if they leave this header alone.
+	isRuby := h.Get("Accept-Encoding") == "gzip;q=1.0,deflate;q=0.6,identity;q=0.3"
+	isApache := strings.Contains(h.Get("User-Agent"), "Apache-HttpClient/")
+	return isRuby || isApache
+}
+
 // weights yields the members of a header such as Accept, in lower case, with their weights (RFC 9110, section 12.4.2).
 // The weight is 1 if there is none, and 0 if it is invalid.
 func weights(lines []string) iter.Seq2[string, float64] {

@@ -50,3 +50,18 @@ func TestPrefersGzip(t *testing.T) {
 		}
 	}
 }
+
+func TestClientsThatBufferGzipGetPlainStreams(t *testing.T) {
+	r := newTestRelay(t, Config{})
+	for agent, accepted := range map[string]string{
+		"Faraday v2":                         "gzip;q=1.0,deflate;q=0.6,identity;q=0.3",
+		"Apache-HttpClient/4.5.14 (Java/17)": "gzip,deflate",
+	} {
+		for query, want := range map[string]string{"": "", "every=1s": "", "from=state&delta=true": "", "segment=1s": "gzip"} {
+			h := ask(r, "HEAD", "/events/t?"+query, "", "Accept-Encoding", accepted, "User-Agent", agent).Header()
+			if got := h.Get("Content-Encoding"); got != want {
+				t.Errorf("%s with %q: the coding is %q, want %q", agent, query, got, want)
+			}
+		}
+	}
+}

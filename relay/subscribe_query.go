@@ -76,6 +76,7 @@ func (r *Relay) parseSubscription(req *http.Request, query url.Values) (wanted t
 	if f.page == nil && f.segment == nil && !starts[0].Quiet {
 		wanted.CatchUp = query.Get("catch_up") == "state" && starts[0].Stateful
 		wanted.Move = parseMove(req, query)
+		f.Gzip = f.Gzip && !buffersGzip(req.Header) // not for a segment, which a cache serves to other clients
 	}
 	return wanted, f, problem
 }
