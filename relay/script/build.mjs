@@ -44,18 +44,18 @@ const bundles = {
 };
 
 /**
- * Terser's names compress 2% better than esbuild's.
+ * Terser's output compresses better than esbuild's.
  * @param {string} text
  */
-async function renameLocals(text) {
-  const { code } = await terser.minify(text, { module: true, compress: false, ecma: 2022, format: { preamble: notice, ascii_only: true } });
+async function minify(text) {
+  const { code } = await terser.minify(text, { module: true, ecma: 2022, format: { preamble: notice, ascii_only: true } });
   return `${code}\n`;
 }
 
 const absWorkingDir = fileURLToPath(new URL(".", import.meta.url));
 for (const [name, options] of Object.entries(bundles)) {
   const { outputFiles } = await esbuild.build({ ...options, absWorkingDir, bundle: true, format: "esm", target: "es2022", write: false });
-  const text = "minify" in options ? await renameLocals(outputFiles[0].text) : outputFiles[0].text;
+  const text = "minify" in options ? await minify(outputFiles[0].text) : outputFiles[0].text;
   const file = new URL(name, import.meta.url);
   if (!process.argv.includes("--check")) {
     writeFileSync(file, text);

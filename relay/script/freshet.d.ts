@@ -128,7 +128,8 @@ export interface Following {
   readonly state: <Data = any>(topic?: string) => State<Data>;
 
   /**
-   * Calls the listener with state() after any topic's state has changed, at most every 16 ms.
+   * Calls the listener with state() after any topic's state has changed, at most every 16 ms. A
+   * listener that has missed a change is called for that too, soon after subscribe has returned.
    * Returns a function that unsubscribes. In React, use useTopic of freshet/react.
    */
   readonly subscribe: (listener: (state: State) => void) => () => void;

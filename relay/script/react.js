@@ -491,7 +491,7 @@ function valuesOf(page) {
 }
 
 // src/react/index.js
-var useTopic = (topic, options = {}) => {
+var useTopic = (topic = null, options = {}) => {
   const { keys, initial, ...shared } = { ...options, from: options.from ?? "state" };
   const id = streamIDOf(topic, shared);
   const filter = keys ? filterOf(keys) : ["*"];

@@ -35,7 +35,7 @@ func TestExamples(t *testing.T) {
 	}
 	tests := map[string]func(*testing.T, string){
 		"scores": testScores, "chat": testChat, "tiers": testTiers, "hook": testHook, "logins": testHookLogins,
-		"readme": testReadme,
+		"readme": testReadme, "frameworks": testFrameworks, "jest": testJest, "bundle": testBundleKeepsItsURL,
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -300,3 +300,14 @@ func TestScriptLogsIn(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 }
+
+func TestScriptNamesTheLimitOfSix(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, startRelay(t, "-plain", "127.0.0.1:0").URL("plain"))
+	tab := s.open("first")
+	tab.run(`window.reasons = [];
+		import("/freshet.js").then(({ follow }) => {
+			for (let n = 0; n < 20; n++) follow("match/" + n, { transport: "sse" }).on("status", (_, reason) => reasons.push(reason));
+		})`)
+	tab.await("a reason names the limit", `reasons.some((reason) => reason?.includes("only six streams"))`)
+}

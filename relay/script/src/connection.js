@@ -5,7 +5,7 @@ import { parseOrKeep } from "./event.js";
 import { isInSnapshot, topicIndexOf } from "./ids.js";
 import { joinKeys } from "./keys.js";
 import { Login } from "./login.js";
-import { Policy } from "./policy.js";
+import { NO_RESPONSE, Policy } from "./policy.js";
 import { millisecondsOf } from "./segments.js";
 import { canStream, openSSE, probe } from "./sse.js";
 import { urlOf } from "./subscription.js";
@@ -82,8 +82,8 @@ export class Connection {
       proofLeft: () => replica.proof.lease.left,
       disconnect: () => this.#disconnect(),
       logIn: (occasion) => this.#logIn(occasion),
-      report: owner.report,
-      reportDelay: owner.reportDelay,
+      report: (status, reason) => owner.report(status, reason && this.#explain(reason)),
+      reportDelay: (reason) => owner.reportDelay(this.#explain(reason)),
       loggedIn: owner.loggedIn,
       discard: () => {
         replica.discard();
@@ -112,6 +112,16 @@ export class Connection {
   /** Takes back a request for the state in place of missed events, unless the relay has responded. */
   demandEvents() {
     if (this.#mayCatchUp && this.#link && !this.policy.isOpen) this.policy.reconnect();
+  }
+
+  /**
+   * Without TLS there is no HTTP/2, and a browser queues the seventh request. All tabs share that limit,
+   * so a page cannot count whether it is reached.
+   * @param {string} reason
+   */
+  #explain(reason) {
+    const isLimited = !!globalThis.location && this.#transport === openSSE && this.#subscription.relay.startsWith("http:");
+    return isLimited && reason === NO_RESPONSE ? `${reason}; without TLS, a browser allows only six streams per host` : reason;
   }
 
   #mayDetour() {

@@ -26,7 +26,10 @@ const CHANGE = "freshet.change"; // the type of subscribe's listeners
 /** The types whose listeners miss nothing if the state comes in place of events. */
 const NOTICE = /^(status$|gap$|freshet\.)/;
 
-/** A Following is what follow returns. It feeds a Replica from its own Connection or another tab's. */
+/**
+ * A Following is what follow returns. It feeds a Replica from its own Connection or another tab's.
+ * Its public methods are bound, since Vue and Alpine call them on a Proxy, which has no private fields.
+ */
 export class Following {
   // static after construction
   #subscription;
@@ -47,6 +50,8 @@ export class Following {
 
   /** The revision of the snapshots that subscribers were last told of, or will be. */
   #notified;
+  #notifications = 0;
+  #hasWarned = false;
   /** @type {Partial<Record<"notification" | "recovery" | "lapse", ReturnType<typeof setTimeout>>>} */
   #timers = {};
 
@@ -81,7 +86,7 @@ export class Following {
    * @param {string} type
    * @param {Listener} listener
    */
-  on(type, listener) {
+  on = (type, listener) => {
     const listened = this.#listens();
     this.#listeners.add(type, listener);
     if (!listened && this.#listens()) {
@@ -89,16 +94,16 @@ export class Following {
       this.#tabs?.listenerAdded();
     }
     return this;
-  }
+  };
 
   /**
    * @param {string} type
    * @param {Listener} listener
    */
-  off(type, listener) {
+  off = (type, listener) => {
     this.#listeners.remove(type, listener);
     return this;
-  }
+  };
 
   /** @param {(state: State) => void} listener */
   subscribe = (listener) => {
@@ -109,14 +114,14 @@ export class Following {
       this.#arrange();
       this.#changed();
     }
-    return this.#listeners.add(CHANGE, () => listener(this.state()));
+    return this.#addSubscriber(() => listener(this.state()));
   };
 
   /** @param {string} [topic] */
   state = (topic) => this.#snapshots.of(topic);
 
   /** @param {Iterable<string>} keys */
-  setKeys(keys) {
+  setKeys = (keys) => {
     const filter = filterOf(keys);
     urlOf(this.#subscription, filter); // as in the constructor
     const { keys: oldKeys, wantsPulses } = this.#replica;
@@ -126,7 +131,7 @@ export class Following {
     if (this.#snapshots.status === "ended" && this.#replica.isLoading) this.#revive();
     else this.#arrange();
     this.#changed();
-  }
+  };
 
   refresh = () => {
     if (this.#isClosed) return;
@@ -138,12 +143,12 @@ export class Following {
     this.#changed();
   };
 
-  close() {
+  close = () => {
     this.#isClosed = true;
     this.#listeners.clear();
     if (!this.#snapshots.isFinal) this.#snapshots.status = "waiting"; // the values are stale from now on
     this.#finish();
-  }
+  };
 
   /** Reports whether this tab has a listener for single events. */
   #listens() {
@@ -265,6 +270,25 @@ export class Following {
   // What the page is told.
 
   /**
+   * A subscriber that has missed a notification gets one of its own, unless the next for all comes as
+   * soon. Not at once: it may need the returned function, which removes it.
+   * @param {() => void} notify
+   */
+  #addSubscriber(notify) {
+    const missed = this.#notifications;
+    const remove = this.#listeners.add(CHANGE, notify);
+    if (!missed) return remove;
+    const timer = setTimeout(() => {
+      const isServed = this.#notifications > missed || this.#timers.notification;
+      if (!isServed && !this.#isClosed) notify();
+    }, NOTIFICATION_DELAY);
+    return () => {
+      clearTimeout(timer);
+      remove();
+    };
+  }
+
+  /**
    * Takes blocks of this tab's own stream.
    * @param {Block[]} blocks
    * @param {() => boolean} isCurrent
@@ -325,7 +349,15 @@ export class Following {
     }
     this.#changed();
     this.#tabs?.announce();
+    if (status === "refused") this.#warnOfRefusal(reason);
     this.#listeners.emit("status", status, reason);
+  }
+
+  /** @param {string} [reason] */
+  #warnOfRefusal(reason) {
+    if (this.#hasWarned || this.#listeners.types().includes("status")) return;
+    this.#hasWarned = true;
+    globalThis.console?.warn("freshet: the relay refused", this.#subscription.topics.join(), reason);
   }
 
   /** Looks at the marks again when time alone may have changed them. */
@@ -343,6 +375,7 @@ export class Following {
     this.#timers.notification = setTimeout(() => {
       this.#timers.notification = undefined;
       this.#notified = this.#snapshots.revision;
+      this.#notifications++;
       this.#listeners.emit(CHANGE);
     }, NOTIFICATION_DELAY);
   }

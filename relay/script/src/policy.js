@@ -78,7 +78,7 @@ const HURRY_PAUSE = 1e3; // between reconnects at the end of a login
 /** How often a revoked token is replaced before the refusal is final. The page may have cached it. */
 const REVOKED_RETRIES = 5;
 
-const NO_RESPONSE = "the relay's response has not arrived";
+export const NO_RESPONSE = "the relay's response has not arrived";
 
 export class Policy {
   // static after construction

@@ -12,7 +12,7 @@ import { TokenWatch } from "./changes.js";
 import { View } from "./view.js";
 
 /** @type {typeof import("../../react.js").useTopic} */
-export const useTopic = (topic, options = {}) => {
+export const useTopic = (topic = null, options = {}) => {
   const { keys, initial, ...shared } = { ...options, from: options.from ?? "state" };
   const id = streamIDOf(topic, shared);
   const filter = keys ? filterOf(keys) : ["*"];

@@ -1,0 +1,4 @@
+<script>
+  let { scores } = $props();
+</script>
+<output>{$scores?.get("second")?.text}</output>

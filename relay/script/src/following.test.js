@@ -1,0 +1,87 @@
+// What a page may do with the result of follow, and what it is told.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { follow } from "./index.js";
+
+const relay = "http://relay.example";
+const initial = { id: "1-1", events: ["a", "b"].map((key) => ({ topic: "t", id: "1-1", key, data: "1" })) };
+
+/** Follows a topic in virtual time. By default the relay never responds. */
+function start(t, options, respond = () => new Promise(() => {})) {
+  t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+  t.mock.method(globalThis, "fetch", respond);
+  const following = follow("t", { relay, share: false, ...options });
+  t.after(() => following.close());
+  async function pass(ms) {
+    for (let i = 0; i < ms; i += 4) {
+      await new Promise(setImmediate);
+      t.mock.timers.tick(4);
+    }
+  }
+  return { following, pass };
+}
+
+test("every member works behind a Proxy", (t) => {
+  const held = new Proxy(start(t, { initial }).following, {});
+  assert.deepEqual(Object.getOwnPropertyNames(Object.getPrototypeOf(held)), ["constructor"]);
+  held.on("status", assert.fail);
+  held.off("status", assert.fail);
+  held.subscribe(assert.fail)();
+  held.setKeys(["b"]);
+  assert.deepEqual([...held.state().keys()], ["b"]);
+  held.refresh();
+  held.close();
+});
+
+test("a late subscriber gets the map once, and the others get no call", async (t) => {
+  const { following, pass } = start(t, { initial });
+  const calls = [];
+  const subscribe = (name) => following.subscribe((map) => calls.push(`${name} ${map.size}`));
+  async function wants(...expected) {
+    assert.deepEqual(calls, [], "no call is synchronous");
+    await pass(100);
+    assert.deepEqual(calls.splice(0), expected);
+  }
+  subscribe("first");
+  await wants("first 2");
+  subscribe("late");
+  subscribe("removed")();
+  await wants("late 2");
+
+  subscribe("before a change");
+  following.setKeys(["a"]);
+  subscribe("after it");
+  await wants("first 1", "late 1", "before a change 1", "after it 1");
+
+  subscribe("closed");
+  following.close();
+  await wants();
+});
+
+for (const listens of [false, true]) {
+  test(`a refusal is printed once, unless the page listens (${listens})`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
+    const body = JSON.stringify({ title: "Forbidden", status: 403, detail: "no" });
+    const headers = { "Content-Type": "application/problem+json", "Cache-Control": "no-store" };
+    const { following, pass } = start(t, {}, async () => new Response(body, { status: 403, headers }));
+    if (listens) following.on("status", () => {});
+    await pass(100);
+    following.refresh();
+    await pass(100);
+    assert.equal(fetch.mock.callCount(), 2);
+    assert.deepEqual(warn.mock.calls.map((call) => call.arguments.slice(1)), listens ? [] : [["t", body]]);
+  });
+}
+
+for (const [url, isPage, isNamed] of [[relay, true, true], [relay, false, false], ["https://relay.example", true, false]]) {
+  test(`the limit of six is named only to a page without TLS (${url}, ${isPage})`, async (t) => {
+    if (isPage) globalThis.location = new URL("http://site.example");
+    t.after(() => delete globalThis.location);
+    const { following, pass } = start(t, { relay: url });
+    const reasons = [];
+    following.on("status", (_, reason) => reasons.push(reason));
+    await pass(7e3);
+    assert.deepEqual(reasons.map((reason) => reason.includes("six")), [isNamed]);
+  });
+}
