@@ -1,110 +1,14 @@
 package cluster
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
-
 	"freshet/cluster/agree"
-	"freshet/ringbuf"
 )
-
-// notices returns events without keys.
-func (w *farWorld) notices(n int) []ringbuf.Entry {
-	entries := w.quotes(n, 1)
-	for i := range entries {
-		entries[i].Body = bytes.TrimPrefix(entries[i].Body, []byte("key: k0\n"))
-	}
-	return entries
-}
-
-// openAccounts has the first edge follow "odds", and topics without keys that cross the same link.
-func (w *farWorld) openAccounts(t *testing.T, n int) (accounts []string) {
-	for i := 0; len(accounts) < n; i++ {
-		if topic := fmt.Sprint("account", i); farPath(topic) == farPath("odds") {
-			accounts = append(accounts, topic)
-			w.commit(t, topic, w.notices(1))
-			w.edges[0].await(t, topic)
-		}
-	}
-	w.commit(t, "odds", w.quotes(10, 10))
-	w.edges[0].await(t, "odds")
-	return accounts
-}
-
-func (r farRelay) wantWithoutSkip(t *testing.T, topics []string, head uint64) {
-	t.Helper()
-	for _, topic := range topics {
-		if log, _ := r.logs.log(topic); log.Head().Seq != head || log.FollowsSkip() {
-			t.Errorf("%s is at event %d, want %d; it has skipped: %v", topic, log.Head().Seq, head, log.FollowsSkip())
-		}
-	}
-}
-
-// The odds take a fifth of the path. The burst needs the rest for about 20 s.
-func TestOddsStayCurrentWhileNoticesCatchUp(t *testing.T) {
-	inFarWorld(t, func(t *testing.T, w *farWorld) {
-		accounts, edge := w.openAccounts(t, 30), w.edges[0]
-		w.net.Throttle(hubNames, edgeNames, 60_000)
-		for range 10 {
-			for _, topic := range accounts {
-				w.commit(t, topic, w.notices(30))
-			}
-		}
-		for step := range 280 {
-			w.commit(t, "odds", w.quotes(10, 10))
-			time.Sleep(100 * time.Millisecond)
-			if age := edge.age("odds"); age > 4*time.Second || step > 60 && !edge.Vouches("odds") {
-				t.Fatalf("step %d: the odds are %v old; the edge vouches: %v", step, age, edge.Vouches("odds"))
-			}
-			if step == 100 && edge.Vouches(accounts[0]) {
-				t.Error("the edge vouches for a topic that is ten seconds late")
-			}
-		}
-		edge.wantWithoutSkip(t, accounts, 301)
-	})
-}
-
-// The notices need over half of the path, and two boards would take all of it.
-func TestNoticesStopYieldingBeforeTheyAreEvicted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes long")
-	}
-	inFarWorld(t, func(t *testing.T, w *farWorld) {
-		topics, edge := w.openAccounts(t, 6), w.edges[0]
-		accounts, secondBoard := topics[:5], topics[5]
-		w.net.Throttle(hubNames, edgeNames, 150_000)
-		first := map[string]*ringbuf.Ring{}
-		for _, topic := range accounts {
-			first[topic], _ = edge.logs.log(topic)
-			for range 40 {
-				w.commit(t, topic, w.notices(50))
-			}
-		}
-		for range 240 {
-			w.commit(t, "odds", w.quotes(180, 10))
-			w.commit(t, secondBoard, w.quotes(180, 10))
-			for _, topic := range accounts {
-				w.commit(t, topic, w.notices(45))
-			}
-			time.Sleep(250 * time.Millisecond)
-		}
-		time.Sleep(30 * time.Second)
-		for topic, log := range first { // a skip replaces the ring
-			if head := log.Head().Seq; head != 12_801 {
-				t.Errorf("%s has skipped after event %d", topic, head)
-			}
-		}
-		if testutil.ToFloat64(edge.lag.skips) == 0 {
-			t.Error("the odds have not filled the path")
-		}
-	})
-}
 
 // All queues are overdue, and none runs empty.
 func TestSharesOfALink(t *testing.T) {

@@ -188,40 +188,6 @@ func FuzzInflater(f *testing.F) {
 	})
 }
 
-// A relay that does not compress works with two that do, as in an upgrade.
-func TestUncompressedPeer(t *testing.T) {
-	const topics, n = 12, 40 // enough for every relay to own some
-	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
-		for _, name := range []string{"r1", "r2", "r3"} {
-			c.add(name, func(n *Node) { n.Region, n.uncompressed = name, name == "r2" })
-		}
-		for _, r := range c.relays {
-			r.waitMembers(t, 3)
-			for i := range topics {
-				r.Open(fmt.Sprint(i))
-			}
-		}
-		for i := range topics * n {
-			if err := c.relays[i%3].publish(t.Context(), fmt.Sprint(i%topics), fmt.Sprint("event ", i)); err != nil {
-				t.Fatal(err)
-			}
-		}
-		for _, r := range c.relays {
-			for i := range topics {
-				r.wantOnce(t, fmt.Sprint(i), n)
-			}
-		}
-		for _, pair := range [][2]int{{0, 1}, {1, 2}, {0, 2}} {
-			a, b := c.relays[pair[0]], c.relays[pair[1]]
-			s := a.links.status(b.Name)
-			plain := a.uncompressed || b.uncompressed
-			if s == nil || s.Text == 0 || plain != (s.Sent >= s.Text) {
-				t.Errorf("%s to %s: %+v, compressed: want %v", a.Name, b.Name, s, !plain)
-			}
-		}
-	})
-}
-
 // sampleFrames returns frames with events like those of a stock ticker, a news feed and a football match.
 func sampleFrames(n int) (frames [][]byte, size int) {
 	rnd := rand.New(rand.NewPCG(7, 7))

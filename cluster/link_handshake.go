@@ -244,3 +244,25 @@ func acceptStream(w http.ResponseWriter, r *http.Request) (wire, error) {
 type connectionKey struct{}
 
 func connOf(r *http.Request) net.Conn { return r.Context().Value(connectionKey{}).(net.Conn) }
+
+// socketListener accepts sockets.
+type socketListener struct{ net.Listener }
+
+func (l socketListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &socket{Conn: c}, nil
+}
+
+// socketOf returns the socket under a connection that Links has dialed or accepted.
+func socketOf(c net.Conn) *socket {
+	if t, ok := c.(*tls.Conn); ok {
+		c = t.NetConn()
+	}
+	if g, ok := c.(*guardedConn); ok {
+		c = g.Conn
+	}
+	return c.(*socket)
+}

@@ -34,16 +34,6 @@ func (p *linkProof) notePing(age time.Duration) { p.Store(min(p.Load()+int64(pin
 // inputLag returns for how long a message that the peer has written may have been on its way.
 func (l *link) inputLag() time.Duration { return time.Duration(l.age() - l.proof.Load()) }
 
-// lagFrom is link.inputLag; 0 without a link.
-func (ls *Links) lagFrom(name string) time.Duration {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if p := ls.peers[name]; p != nil && p.link != nil {
-		return p.link.inputLag()
-	}
-	return 0
-}
-
 // queuedLogs answers for the logs whose events wait on a link, as the methods of agree.Relay with the same
 // names do. It is called without a lock.
 type queuedLogs interface {
@@ -73,19 +63,6 @@ func (ls *Links) reviewQueues(logs queuedLogs) (queued map[string]map[string]tim
 		l.fitToBudget(logs, topics, lateBudget/max(1, sharing))
 	}
 	return queued, isLate
-}
-
-// current returns the links, in no order.
-func (ls *Links) current() []*link {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	links := make([]*link, 0, len(ls.peers))
-	for _, p := range ls.peers {
-		if p.link != nil {
-			links = append(links, p.link)
-		}
-	}
-	return links
 }
 
 // reviewQueues has overdue events skipped, or yield to the live topics. It returns the queues' lags, and

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -74,24 +73,6 @@ func (l *link) silenceLeft(due time.Time, stalls *excuses) time.Duration {
 	return l.silenceLimit() - now.Sub(l.heardAt())
 }
 
-// roundTrip returns how far away a relay is: its delay, without a stall.
-func (ls *Links) roundTrip(name string) time.Duration { return min(ls.delay(name), maxRoundTrip) }
-
-// delay returns the last measured round-trip time to a relay. It is maxRoundTrip before the first
-// measurement, and 0 once the link has ended.
-func (ls *Links) delay(name string) time.Duration {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	p := ls.peers[name]
-	switch {
-	case p == nil, p.link == nil && ls.records[name].links > 0:
-		return 0
-	case p.link == nil, !p.link.measured.Load():
-		return maxRoundTrip
-	}
-	return max(time.Duration(p.link.delay.Load()), 0)
-}
-
 // recentLeast is the minimum round-trip time of about the last 30 seconds. Older samples may be from
 // another route. Only the link's reader adds samples.
 type recentLeast struct {
@@ -105,61 +86,30 @@ func (r *recentLeast) add(trip time.Duration) {
 	r.least.Store(int64(slices.Min(r.last)))
 }
 
-// shortestTrip returns the least round-trip time that the link to a relay has had lately; 0 if none was measured.
-func (ls *Links) shortestTrip(name string) time.Duration {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if p := ls.peers[name]; p != nil && p.link != nil {
-		return time.Duration(p.link.distance.least.Load())
-	}
-	return 0
+// maxPromptRoundTrip is the longest round trip of a link that vouches. A ping waits behind the messages
+// that were queued before it, so a longer one shows a backlog.
+const maxPromptRoundTrip = 2 * time.Second
+
+// pingTimes are when a link's pings were read, as durations since it began.
+type pingTimes struct {
+	last atomic.Int64
+	// trusted is when pings count again after a silence. Those that are read right after it may have
+	// waited in the socket while this process was stopped.
+	trusted atomic.Int64
 }
 
-// reportLost calls onDown for relays that have had no link for pingEvery: a broken link may be back
-// in a moment.
-func (ls *Links) reportLost(ctx context.Context) {
-	unlinked := make(chan struct{}, 1)
-	ls.mu.Lock()
-	ls.unlinked = unlinked
-	ls.mu.Unlock()
-	for {
-		lost, wait := ls.takeLost()
-		next := time.After(wait)
-		for _, name := range lost {
-			ls.onDown(name)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-unlinked:
-		case <-next:
-		}
+// notePing is called by the link's reader.
+func (l *link) notePing() {
+	now := time.Since(l.began)
+	if now-time.Duration(l.pings.last.Load()) > maxSilence {
+		l.pings.trusted.Store(int64(now + pingEvery))
 	}
+	l.pings.last.Store(int64(now))
 }
 
-// takeLost returns the relays to report as down, and how long until the next one is due.
-func (ls *Links) takeLost() (lost []string, wait time.Duration) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	wait = time.Hour
-	for name, p := range ls.peers {
-		if p.link != nil || p.reportedDown {
-			continue
-		}
-		if left := pingEvery - time.Since(p.since); left > 0 {
-			wait = min(wait, left)
-		} else {
-			p.reportedDown = true
-			lost = append(lost, name)
-		}
-	}
-	return lost, wait
-}
-
-// noteUnlinked tells reportLost that a relay has no link. The caller holds mu.
-func (ls *Links) noteUnlinked() {
-	select {
-	case ls.unlinked <- struct{}{}:
-	default:
-	}
+func (l *link) isPrompt() bool {
+	last := time.Duration(l.pings.last.Load())
+	isRecent := time.Since(l.began)-last <= maxSilence
+	isTrusted := last >= time.Duration(l.pings.trusted.Load())
+	return isRecent && isTrusted && time.Duration(l.delay.Load()) <= maxPromptRoundTrip
 }

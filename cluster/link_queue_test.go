@@ -14,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"freshet/cluster/agree"
-	"freshet/ringbuf"
 )
 
 // A copy of a topic is longer than a frame. Messages about other topics do not wait for it; those about its own topic do.
@@ -66,36 +65,6 @@ func TestLinkParts(t *testing.T) {
 			t.Errorf("of long messages the sender was told %v, the receiver %v", sends, takes)
 		}
 	})
-}
-
-// A relay that joins gets a copy of a topic that is many times as long as a frame, and becomes its standby.
-func TestLargeTopic(t *testing.T) {
-	c := newCluster(t, nil, 0)
-	large := func(n *Node) { n.Limits.Bytes = 32 << 20 }
-	first := c.add("r1", large)
-	body := append(append([]byte("data: "), bytes.Repeat([]byte("x"), 1<<20)...), '\n')
-	const events = 16
-	for range events {
-		if _, _, _, err := first.Commit(t.Context(), "t", "", 0, []ringbuf.Entry{{Body: body}}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	second := c.add("r2", large)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		if s, known, err := second.Topic(t.Context(), "t"); err != nil {
-			t.Fatal(err)
-		} else if known && s.Standby != "" {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the second relay has no copy")
-		}
-	}
-	second.Open("t")
-	second.rings.wait(t, "all events", func() bool { return len(second.rings.shown["t"]) == events })
-	if links := second.links.status("r1").Links; links != 1 {
-		t.Errorf("the copy took %d links", links)
-	}
 }
 
 // Whatever is queued and dropped, the receiver can read the frames, and gets each lane's other messages in order.

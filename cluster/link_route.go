@@ -38,22 +38,6 @@ func (l *link) silenceLimit() time.Duration {
 	return min(maxSilence+silentTrips*roundTrip, maxEdgeSilence)
 }
 
-// endIfSilent is called when another relay has lost a peer, and wants to take over its topics. A patient
-// link to that peer would prevent that, so it ends now if it is silent too. The result says whether it did.
-func (ls *Links) endIfSilent(name string) bool {
-	ls.mu.Lock()
-	var l *link
-	if p := ls.peers[name]; p != nil {
-		l = p.link
-	}
-	ls.mu.Unlock()
-	if l == nil || !l.wire.route.hasEdge() || l.handling.Load() || time.Since(l.heardAt()) < missedAfter {
-		return false
-	}
-	l.end(errSilent)
-	return true
-}
-
 // tuneSocket adapts the connection to its path, once that is known. The link's writer calls it.
 func (l *link) tuneSocket() {
 	s := l.wire.socket

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"crypto/tls"
 	"errors"
 	"net"
 	"os"
@@ -24,17 +23,6 @@ type socket struct {
 
 	mu     sync.Mutex // guards unsent: TLS also writes from the reader's goroutine
 	unsent []byte
-}
-
-// socketListener accepts sockets.
-type socketListener struct{ net.Listener }
-
-func (l socketListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return &socket{Conn: c}, nil
 }
 
 // attach makes the socket a link's. beforeRead is called whenever all input has been consumed.
@@ -117,17 +105,6 @@ func (s *socket) awaitRoom() {
 	_ = s.SetWriteDeadline(time.Now().Add(maxSilence))
 	_ = s.raw.awaitRoom()
 	_ = s.SetWriteDeadline(time.Time{})
-}
-
-// socketOf returns the socket under a connection that Links has dialed or accepted.
-func socketOf(c net.Conn) *socket {
-	if t, ok := c.(*tls.Conn); ok {
-		c = t.NetConn()
-	}
-	if g, ok := c.(*guardedConn); ok {
-		c = g.Conn
-	}
-	return c.(*socket)
 }
 
 // reset closes a connection so that the peer learns of it with the next packet. An orderly end would wait until the peer has

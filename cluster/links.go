@@ -267,6 +267,19 @@ func (ls *Links) linked(name string) bool {
 	return p != nil && p.link != nil
 }
 
+// current returns the links, in no order.
+func (ls *Links) current() []*link {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	links := make([]*link, 0, len(ls.peers))
+	for _, p := range ls.peers {
+		if p.link != nil {
+			links = append(links, p.link)
+		}
+	}
+	return links
+}
+
 // allLinked reports whether there is a link to every relay in view.
 func (ls *Links) allLinked() bool {
 	ls.mu.Lock()

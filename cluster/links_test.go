@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/ringbuf"
 )
 
 // An operator learns why two relays that see one another have no link, once.
@@ -97,4 +100,68 @@ func TestReset(t *testing.T) {
 	if _, err := peer.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the peer reads %v", err)
 	}
+}
+
+// A relay that joins gets a copy of a topic that is many times as long as a frame, and becomes its standby.
+func TestLargeTopic(t *testing.T) {
+	c := newCluster(t, nil, 0)
+	large := func(n *Node) { n.Limits.Bytes = 32 << 20 }
+	first := c.add("r1", large)
+	body := append(append([]byte("data: "), bytes.Repeat([]byte("x"), 1<<20)...), '\n')
+	const events = 16
+	for range events {
+		if _, _, _, err := first.Commit(t.Context(), "t", "", 0, []ringbuf.Entry{{Body: body}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	second := c.add("r2", large)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		if s, known, err := second.Topic(t.Context(), "t"); err != nil {
+			t.Fatal(err)
+		} else if known && s.Standby != "" {
+			break
+		}
+		if time.Now().After(deadline) {
+			t.Fatal("the second relay has no copy")
+		}
+	}
+	second.Open("t")
+	second.rings.wait(t, "all events", func() bool { return len(second.rings.shown["t"]) == events })
+	if links := second.links.status("r1").Links; links != 1 {
+		t.Errorf("the copy took %d links", links)
+	}
+}
+
+// A relay that does not compress works with two that do, as in an upgrade.
+func TestUncompressedPeer(t *testing.T) {
+	const topics, n = 12, 40 // enough for every relay to own some
+	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+		for _, name := range []string{"r1", "r2", "r3"} {
+			c.add(name, func(n *Node) { n.Region, n.uncompressed = name, name == "r2" })
+		}
+		for _, r := range c.relays {
+			r.waitMembers(t, 3)
+			for i := range topics {
+				r.Open(fmt.Sprint(i))
+			}
+		}
+		for i := range topics * n {
+			if err := c.relays[i%3].publish(t.Context(), fmt.Sprint(i%topics), fmt.Sprint("event ", i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, r := range c.relays {
+			for i := range topics {
+				r.wantOnce(t, fmt.Sprint(i), n)
+			}
+		}
+		for _, pair := range [][2]int{{0, 1}, {1, 2}, {0, 2}} {
+			a, b := c.relays[pair[0]], c.relays[pair[1]]
+			s := a.links.status(b.Name)
+			plain := a.uncompressed || b.uncompressed
+			if s == nil || s.Text == 0 || plain != (s.Sent >= s.Text) {
+				t.Errorf("%s to %s: %+v, compressed: want %v", a.Name, b.Name, s, !plain)
+			}
+		}
+	})
 }

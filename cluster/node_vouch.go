@@ -1,10 +1,6 @@
 package cluster
 
-import (
-	"slices"
-	"sync/atomic"
-	"time"
-)
+import "slices"
 
 // Vouches reports whether this relay has all events of a log, except those that are on their way. It
 // sends no message: the links' pings and the parent's reports of its lag are the proof. It is false for a
@@ -61,32 +57,4 @@ func (ls *Links) isPrompt(name string) bool {
 		}
 	}
 	return false
-}
-
-// maxPromptRoundTrip is the longest round trip of a link that vouches. A ping waits behind the messages
-// that were queued before it, so a longer one shows a backlog.
-const maxPromptRoundTrip = 2 * time.Second
-
-// pingTimes are when a link's pings were read, as durations since it began.
-type pingTimes struct {
-	last atomic.Int64
-	// trusted is when pings count again after a silence. Those that are read right after it may have
-	// waited in the socket while this process was stopped.
-	trusted atomic.Int64
-}
-
-// notePing is called by the link's reader.
-func (l *link) notePing() {
-	now := time.Since(l.began)
-	if now-time.Duration(l.pings.last.Load()) > maxSilence {
-		l.pings.trusted.Store(int64(now + pingEvery))
-	}
-	l.pings.last.Store(int64(now))
-}
-
-func (l *link) isPrompt() bool {
-	last := time.Duration(l.pings.last.Load())
-	isRecent := time.Since(l.began)-last <= maxSilence
-	isTrusted := last >= time.Duration(l.pings.trusted.Load())
-	return isRecent && isTrusted && time.Duration(l.delay.Load()) <= maxPromptRoundTrip
 }
