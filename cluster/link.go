@@ -56,32 +56,41 @@ var (
 	errReplaced = errors.New("link: replaced by a newer one")
 )
 
-// wire is the connection or HTTP/2 stream that a link uses.
+// A wire is the connection or HTTP/2 stream that a link uses, and what its handshake has settled.
 type wire struct {
 	io.Reader
 	io.Writer
-	socket         *socket // under Reader and Writer; nil: an HTTP/2 stream
-	flush          func() error
-	close          func()          // ends reads and writes that block
-	reset          func()          // breaks the connection, even if the peer reads nothing; nil: use close
-	protocol       uint8           // negotiated version
-	features       agree.Features  // declared by the peer
-	compress       bool            // both sides support it
-	compressors    *compressorPool // nil: compress without memory
-	otherRegion    *atomic.Bool    // nil: false
+	socket   *socket // under Reader and Writer; nil: an HTTP/2 stream
+	flush    func() error
+	close    func()         // ends reads and writes that block
+	reset    func()         // breaks the connection, even if the peer reads nothing; nil: use close
+	protocol uint8          // negotiated version
+	features agree.Features // declared by the peer
+	compress bool           // both sides support it
+}
+
+// linkConfig is what a link gets from its relay.
+type linkConfig struct {
+	shared         *linkShared // nil: compress without memory
 	route          *route
-	traffic        *traffic
 	now            func() time.Time          // nil: time.Now
 	reportSkew     func(ahead time.Duration) // called for each ping from a clock that differs; nil: none
 	reportProgress func(topic string)        // called a few times a second while a long message is sent or received; nil: none
-	reportSkip     func(topic string)        // see link.skip; must not block
+	reportSkip     func(topic string)        // a topic's events are dropped until an agree.Reset with Skip; must not block
+}
+
+// linkShared is what all links of a relay have in common. The zero value is ready to use.
+type linkShared struct {
+	compressors compressorPool
+	counters
 }
 
 // link is one connection to a peer.
 type link struct {
-	peer  string
-	wire  wire
-	began time.Time
+	peer   string
+	wire   wire
+	config linkConfig
+	began  time.Time
 
 	mu       sync.Mutex // guards what follows, up to closed
 	pending  []byte     // frames to write
@@ -100,19 +109,18 @@ type link struct {
 	proof   linkProof
 	overdue *time.Timer // fires when no ping was read for pingOverdue
 
-	handling       atomic.Bool   // receive has not returned yet
-	lastHeard      atomic.Int64  // age at the last byte
-	lastTaken      atomic.Int64  // age when the peer last accepted a write, or when there was nothing to write
-	delay          atomic.Int64  // round trip of a ping, nanoseconds
-	shortest       atomic.Int64  // the least delay so far
-	distance       recentLeast   // of delay
-	measured       atomic.Bool   // delay is set
-	near           atomic.Bool   // a round trip has taken less than farDelay
-	ahead          atomic.Int64  // the peer's clock minus this one's, nanoseconds, less the time that the ping took
-	echoed         atomic.Int64  // this relay's clock in the last ping that the peer has answered; 0: none yet
-	received, sent atomic.Uint64 // bytes, compressed
-	sentText       atomic.Uint64 // bytes before compression
-	writing        atomic.Int64  // bytes that are being written, before compression
+	handling  atomic.Bool  // receive has not returned yet
+	lastHeard atomic.Int64 // age at the last byte
+	lastTaken atomic.Int64 // age when the peer last accepted a write, or when there was nothing to write
+	delay     atomic.Int64 // round trip of a ping, nanoseconds
+	shortest  atomic.Int64 // the least delay so far
+	distance  recentLeast  // of delay
+	measured  atomic.Bool  // delay is set
+	near      atomic.Bool  // a round trip has taken less than farDelay
+	ahead     atomic.Int64 // the peer's clock minus this one's, nanoseconds, less the time that the ping took
+	echoed    atomic.Int64 // this relay's clock in the last ping that the peer has answered; 0: none yet
+	writing   atomic.Int64 // bytes that are being written, before compression
+	counters
 
 	congestion atomic.Pointer[string] // see congestionControl; nil: it was not chosen yet
 }
@@ -134,25 +142,31 @@ func (r wireReader) Read(b []byte) (int, error) {
 	if n > 0 {
 		r.l.lastHeard.Store(r.l.age())
 		r.l.received.Add(uint64(n))
-		r.l.wire.traffic.received.Add(uint64(n))
+		r.l.config.shared.received.Add(uint64(n))
 	}
 	return n, err
 }
 
-func newLink(peer string, w wire) *link {
-	if w.traffic == nil {
-		w.traffic = new(traffic)
+// newLink returns a link that owns the wire. It does not block, and starts no goroutine.
+func newLink(peer string, w wire, config linkConfig) *link {
+	l := &link{
+		peer: peer, wire: w, config: config, began: time.Now(),
+		wake: make(chan struct{}, 1), done: make(chan struct{}), ended: make(chan struct{}),
 	}
-	l := &link{peer: peer, wire: w, began: time.Now(), wake: make(chan struct{}, 1), done: make(chan struct{}), ended: make(chan struct{})}
 	l.overdue = time.NewTimer(pingOverdue)
-	if l.wire.now == nil {
-		l.wire.now = time.Now
+	if l.config.now == nil {
+		l.config.now = time.Now
 	}
 	if w.socket != nil {
 		w.socket.attach(l.deliver)
 	}
-	l.out.deflater = deflater{w: wireWriter{l}, pool: w.compressors}
-	l.pending = appendPing(nil, l.wire.now().UnixNano())
+	l.out.deflater = deflater{w: wireWriter{l}}
+	if config.shared == nil {
+		l.config.shared = new(linkShared)
+	} else {
+		l.out.deflater.pool = &config.shared.compressors
+	}
+	l.pending = appendPing(nil, l.config.now().UnixNano())
 	l.wakeWriter()
 	return l
 }
@@ -174,6 +188,12 @@ func (l *link) end(cause error) {
 		}
 		l.wire.close()
 	}
+}
+
+// retire ends a link that a newer one replaces, and waits until its last message has been received.
+func (l *link) retire() {
+	l.end(errReplaced)
+	<-l.ended
 }
 
 // run carries frames both ways until the link ends, and returns why. It calls receive with the messages in order, at most maxBatch
@@ -236,7 +256,7 @@ func (l *link) read(receive func([]agree.Message)) error {
 		if part && !last {
 			parts = b
 			if topic, ok := agree.About(parts); ok {
-				coming.report(topic, l.wire.reportProgress)
+				coming.report(topic, l.config.reportProgress)
 			}
 			continue
 		}
@@ -275,7 +295,7 @@ func (l *link) handlePing(clock int64) {
 	}
 	switch {
 	case clock < 0:
-		delay := l.wire.now().UnixNano() + clock
+		delay := l.config.now().UnixNano() + clock
 		if l.delay.Store(delay); delay < int64(farDelay) {
 			l.near.Store(true)
 		}
@@ -290,9 +310,9 @@ func (l *link) handlePing(clock int64) {
 	case clock == 0:
 		return
 	}
-	l.ahead.Store(clock - l.wire.now().UnixNano())
-	if d := l.skew(); d != 0 && l.wire.reportSkew != nil && !l.mayBeBacklog(d, clock) {
-		l.wire.reportSkew(d)
+	l.ahead.Store(clock - l.config.now().UnixNano())
+	if d := l.skew(); d != 0 && l.config.reportSkew != nil && !l.mayBeBacklog(d, clock) {
+		l.config.reportSkew(d)
 	}
 	l.mu.Lock()
 	l.pending = appendPing(l.pending, -clock)

@@ -34,7 +34,7 @@ func TestSharesOfALink(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			const messages = 400
-			l, text := newLink("b", wire{}), make([]byte, 1000)
+			l, text := newLink("b", wire{}, linkConfig{}), make([]byte, 1000)
 			for _, kind := range []queues{x.mine, x.others} {
 				for i := range kind.count * messages {
 					own := lane{fmt.Sprint(kind.prefix, i%kind.count), kind.priority == agree.PriorityBackfill}
@@ -82,7 +82,7 @@ func TestBacklogsYieldUnlessTheyGrowBesideLateBoards(t *testing.T) {
 		{"a shrinking backlog beside boards that never fit", 100, 0, 100, "board-odds"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l, text := newLink("b", wire{}), make([]byte, 1000)
+			l, text := newLink("b", wire{}, linkConfig{}), make([]byte, 1000)
 			add := func(prefix string, topics, each int) {
 				for i := range topics * each {
 					m := queuedMessage{text: text, priority: agree.PriorityEvents, queued: time.Duration(l.age())}

@@ -41,7 +41,7 @@ func BenchmarkLink(b *testing.B) {
 				arrived := make(chan struct{}, len(messages))
 				from := benchLinks(b, !compress, func() { arrived <- struct{}{} })
 				began := processTime()
-				sent, text := from.sent.Load(), from.sentText.Load()
+				sent, text := from.Status().Sent, from.Status().SentText
 				for b.Loop() {
 					for i, m := range messages {
 						from.queue(m)
@@ -58,11 +58,11 @@ func BenchmarkLink(b *testing.B) {
 				if !compress {
 					plain = cpu
 				}
-				b.ReportMetric(float64(from.sent.Load()-sent)/events, "B/event")
-				b.ReportMetric(float64(from.sentText.Load()-text)/float64(from.sent.Load()-sent), "factor")
+				b.ReportMetric(float64(from.Status().Sent-sent)/events, "B/event")
+				b.ReportMetric(float64(from.Status().SentText-text)/float64(from.Status().Sent-sent), "factor")
 				b.ReportMetric(cpu, "cpu-us/event")
 				b.ReportMetric(cpu/plain, "cpu-x-plain")
-				if n := float64(size) / float64(len(frames)); float64(from.sentText.Load()-text)/events < n {
+				if n := float64(size) / float64(len(frames)); float64(from.Status().SentText-text)/events < n {
 					b.Errorf("fewer bytes than the events have, %.0f", n)
 				}
 			})
@@ -74,7 +74,11 @@ func BenchmarkLink(b *testing.B) {
 func benchLinks(b *testing.B, plain bool, received func()) *link {
 	a := starOfLinks(b, 1, func(ls *Links) {
 		ls.region, ls.uncompressed = ls.name, plain
-		ls.onMessages = func(_ string, batch []agree.Message) { each(func(agree.Message) { received() })(batch) }
+		ls.onMessages = func(_ string, batch []agree.Message) {
+			for range batch {
+				received()
+			}
+		}
 	})
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -112,26 +111,12 @@ func requestUpgrade(conn net.Conn, req *http.Request) (*http.Response, wire, err
 	if err != nil {
 		return nil, wire{}, fmt.Errorf("%w: %w", errNoUpgrade, err)
 	}
-	return res, directWire(conn, in), nil
+	return res, socketOf(conn).Wire(conn, in), nil
 }
 
 func setUpgrade(h http.Header) {
 	h.Set("Connection", "Upgrade")
 	h.Set("Upgrade", upgradeToken)
-}
-
-// directWire returns the wire of an upgraded connection. in has read the handshake, and perhaps more.
-func directWire(conn net.Conn, in *bufio.Reader) wire {
-	early, _ := in.Peek(in.Buffered())
-	s := socketOf(conn)
-	return wire{
-		Reader: io.MultiReader(bytes.NewReader(bytes.Clone(early)), conn),
-		Writer: conn,
-		socket: s,
-		flush:  s.flush,
-		close:  func() { s.Close() },
-		reset:  func() { reset(s) },
-	}
 }
 
 // requestStream opens a link over HTTP/2.
@@ -151,7 +136,7 @@ func (ls *Links) requestStream(conn net.Conn, req *http.Request) (*http.Response
 		Writer: out,
 		flush:  func() error { return nil },
 		close:  func() { socketOf(conn).Close(); out.CloseWithError(io.ErrClosedPipe); res.Body.Close() },
-		reset:  func() { reset(conn) },
+		reset:  func() { socketOf(conn).reset() },
 	}, nil
 }
 
@@ -226,7 +211,7 @@ func acceptUpgrade(w http.ResponseWriter, _ *http.Request) (wire, error) {
 	if err != nil {
 		return wire{}, err
 	}
-	return directWire(conn, buffered.Reader), nil
+	return socketOf(conn).Wire(conn, buffered.Reader), nil
 }
 
 func acceptStream(w http.ResponseWriter, r *http.Request) (wire, error) {
@@ -236,7 +221,7 @@ func acceptStream(w http.ResponseWriter, r *http.Request) (wire, error) {
 		Writer: w,
 		flush:  rc.Flush,
 		close:  func() { rc.SetReadDeadline(past); rc.SetWriteDeadline(past) },
-		reset:  func() { reset(connOf(r)) },
+		reset:  func() { socketOf(connOf(r)).reset() },
 	}, rc.Flush()
 }
 

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"log/slog"
@@ -16,6 +17,8 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 	"time"
+
+	"github.com/klauspost/compress/flate"
 
 	"freshet/cluster/agree"
 	"freshet/cluster/faultnet"
@@ -51,7 +54,11 @@ func newTestLinks(t *testing.T, network *faultnet.Network, name string, secure b
 	ls.Links = &Links{
 		name: name, process: 35, log: slog.New(slog.DiscardHandler), dial: host.Dial,
 		peers: map[string]*peer{}, records: map[string]*peerRecord{}, onUp: func(string) {}, onDown: func(string) {},
-		onMessages: func(_ string, batch []agree.Message) { each(func(m agree.Message) { ls.got <- m })(batch) },
+		onMessages: func(_ string, batch []agree.Message) {
+			for _, m := range batch {
+				ls.got <- m
+			}
+		},
 	}
 	if secure {
 		ls.identity, err = deriveIdentity(name, "", [][]byte{make([]byte, 32)})
@@ -120,7 +127,7 @@ func TestLinkTransports(t *testing.T) {
 				time.Sleep(time.Minute + pingEvery/2)
 				for _, pair := range [][2]*testLinks{{a, b}, {b, a}} {
 					l := pair[0].queue(pair[1].name, goldenMessage)
-					if l == nil || (l.wire.socket == nil) != x.old {
+					if l == nil || (l.Wire().socket == nil) != x.old {
 						t.Fatalf("the link of %s is %+v", pair[0].name, l)
 					}
 					l.flush()
@@ -184,17 +191,23 @@ type readerConn struct {
 	in io.Reader
 }
 
-func (c readerConn) Read(b []byte) (int, error)  { return c.in.Read(b) }
-func (c readerConn) Write(b []byte) (int, error) { return len(b), nil }
+func (c readerConn) Read(b []byte) (int, error)       { return c.in.Read(b) }
+func (c readerConn) Write(b []byte) (int, error)      { return len(b), nil }
+func (c readerConn) SetWriteDeadline(time.Time) error { return nil }
+func (c readerConn) Close() error                     { return nil }
 
 // A dialer gets the same messages from a response and its frames, however they are cut into packets.
 func FuzzDirectLink(f *testing.F) {
 	response := goldenResponse + fmt.Sprintf(goldenHeaders, 0, "b")
 	var compressed bytes.Buffer
-	frames, _ := sampleFrames(maxBatch + 1)
-	(&deflater{w: &compressed}).Write(bytes.Join(frames, nil))
+	frames, size := sampleFrames(maxBatch + 1)
+	if err := flate.StatelessDeflate(&compressed, bytes.Join(frames, nil), false, nil); err != nil {
+		f.Fatal(err)
+	}
+	groupHeader := binary.AppendUvarint(nil, uint64(size)<<1|1)
+	groupHeader = binary.AppendUvarint(groupHeader, uint64(compressed.Len()))
 	f.Add([]byte(response + goldenPing + goldenAck + goldenAck[:7]))
-	f.Add([]byte(response + goldenAck + compressed.String() + goldenAck))
+	f.Add([]byte(response + goldenAck + string(groupHeader) + compressed.String() + goldenAck))
 	f.Add([]byte("HTTP/1.1 505 \r\nContent-Length: 1\r\n\r\nx"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		read := func(in io.Reader) (got []agree.Message) {
@@ -203,8 +216,9 @@ func FuzzDirectLink(f *testing.F) {
 			if err != nil {
 				return nil
 			}
-			w.compress, w.protocol, w.now = true, agree.Protocol2, func() time.Time { return time.Unix(1, 0) }
-			err = newLink("b", w).read(func(batch []agree.Message) {
+			w.compress, w.protocol = true, agree.Protocol2
+			config := linkConfig{now: func() time.Time { return time.Unix(1, 0) }}
+			err = newLink("b", w, config).run(t.Context(), func(batch []agree.Message) {
 				if got = append(got, batch...); len(batch) > maxBatch {
 					t.Errorf("a batch of %d messages", len(batch))
 				}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/ringbuf"
 )
 
 const (
@@ -39,14 +40,14 @@ func (l *link) inputLag() time.Duration { return time.Duration(l.age() - l.proof
 type queuedLogs interface {
 	maySkip(topic string, first uint64) bool
 	mayYield(topic string, first uint64) bool
-	reread(topic string, events eventRange) (agree.Entries, bool)
+	reread(topic string, first uint64, last ringbuf.Position) (agree.Entries, bool)
 }
 
-// reviewQueues decides about what has waited too long. It returns the lags of the queues, by
-// relay and topic, and whether anything is late on a link, in either direction.
-func (ls *Links) reviewQueues(logs queuedLogs) (queued map[string]map[string]time.Duration, isLate bool) {
+// reviewQueues decides about what has waited too long on all of a relay's links. It returns the lags of the
+// queues, by relay and topic, and whether anything is late on a link, in either direction.
+func reviewQueues(links []*link, logs queuedLogs) (queued map[string]map[string]time.Duration, isLate bool) {
 	unskipped, sharing := map[*link][]string{}, 0
-	for _, l := range ls.current() {
+	for _, l := range links {
 		lags, topics := l.reviewQueues(logs)
 		if len(topics) > 0 {
 			sharing++
@@ -76,7 +77,7 @@ func (l *link) reviewQueues(logs queuedLogs) (lags map[string]time.Duration, uns
 		case !logs.maySkip(q.topic, q.first):
 			unskipped = append(unskipped, q.topic)
 		case l.skipFrom(q.topic, q.first):
-			l.wire.reportSkip(q.topic)
+			l.config.reportSkip(q.topic)
 		}
 		mayYield[q.topic] = logs.mayYield(q.topic, q.first)
 		if !mayYield[q.topic] && !isBoardOverdue {
@@ -134,7 +135,7 @@ func (l *link) skipFrom(topic string, first uint64) bool {
 // canSkip reports whether the peer can skip a log. The cluster's own logs are never skipped: they have no
 // state that could stand in for their entries.
 func (l *link) canSkip(log string) bool {
-	return IsTopic(log) && l.wire.route.isToEdge() && l.wire.features&agree.FeatureSkipping != 0
+	return IsTopic(log) && l.config.route.isToEdge() && l.wire.features&agree.FeatureSkipping != 0
 }
 
 // exceedsBound reports whether a queue must be dropped to bound the link's memory. The caller holds mu.
@@ -143,7 +144,7 @@ func (l *link) exceedsBound(q *topicQueue) bool {
 }
 
 // skip drops a topic's events until the protocol has told the peer, and reports whether the peer can
-// skip. If so, the caller must call wire.reportSkip once it has released mu.
+// skip. If so, the caller must call reportSkip once it has released mu.
 func (l *link) skip(q *topicQueue) bool {
 	if !l.canSkip(q.topic) {
 		return false

@@ -107,6 +107,7 @@ func (l *link) notePing() {
 	l.pings.last.Store(int64(now))
 }
 
+// isPrompt reports whether the pings show that the link delivers without delay.
 func (l *link) isPrompt() bool {
 	last := time.Duration(l.pings.last.Load())
 	isRecent := time.Since(l.began)-last <= maxSilence

@@ -21,9 +21,8 @@ func TestLinkParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wa, wb := pipes()
 		sends, takes := map[string]bool{}, map[string]bool{}
-		wa.reportProgress = func(topic string) { sends[topic] = true }
-		wb.reportProgress = func(topic string) { takes[topic] = true }
-		a, b := newLink("b", wa), newLink("a", wb)
+		a := newLink("b", wa, linkConfig{reportProgress: func(topic string) { sends[topic] = true }})
+		b := newLink("a", wb, linkConfig{reportProgress: func(topic string) { takes[topic] = true }})
 		var got []string
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 2)
@@ -98,7 +97,7 @@ func TestQueuesKeepEachTopicsOrder(t *testing.T) {
 			frames, _ = queues.appendFrames(frames, fairPart)
 		}
 		got := map[string][]uint64{}
-		err := newLink("a", wire{Reader: bytes.NewReader(frames)}).read(each(func(m agree.Message) {
+		err := newLink("a", wire{Reader: bytes.NewReader(frames)}, linkConfig{}).read(each(func(m agree.Message) {
 			if serial := m.(agree.Entries).Visible; serial%2 == 0 {
 				got[m.About()] = append(got[m.About()], serial)
 			}
@@ -123,8 +122,8 @@ func TestOnlyEdgesThatCanSkipDo(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			skipped := false
-			l := newLink("b", wire{route: &route{fromEdge: true}, features: x.features, reportSkip: func(string) { skipped = true }})
-			l.wire.route.toEdge.Store(x.isEdge)
+			l := newLink("b", wire{features: x.features}, linkConfig{route: &route{fromEdge: true}, reportSkip: func(string) { skipped = true }})
+			l.config.route.toEdge.Store(x.isEdge)
 			events := agree.Entries{Topic: "t", Entries: []agree.Entry{{Body: make([]byte, 2*fairPart)}}}
 			l.queue(events)
 			time.Sleep(skipAge)
@@ -147,9 +146,9 @@ func TestTheBusiestTopicSkipsAtALinksBound(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) { // after a real second, the link would end because nobody reads it
 		var skipped []string
-		l := newLink("b", wire{route: new(route), features: agree.SupportedFeatures()})
-		l.wire.reportSkip = func(topic string) { skipped = append(skipped, topic) }
-		l.wire.route.toEdge.Store(true)
+		l := newLink("b", wire{features: agree.SupportedFeatures()}, linkConfig{route: new(route)})
+		l.config.reportSkip = func(topic string) { skipped = append(skipped, topic) }
+		l.config.route.toEdge.Store(true)
 		body := make([]byte, 4<<20)
 		for range skipBytes/len(body) + 10 {
 			l.queue(agree.Entries{Topic: "quiet", Entries: []agree.Entry{{Body: body[:2*fairPart]}}})
@@ -162,8 +161,8 @@ func TestTheBusiestTopicSkipsAtALinksBound(t *testing.T) {
 }
 
 func TestADetourDoesNotHoldUpTheCarriersTopics(t *testing.T) {
-	l := newLink("b", wire{route: new(route), features: agree.SupportedFeatures()})
-	l.wire.route.toEdge.Store(true)
+	l := newLink("b", wire{features: agree.SupportedFeatures()}, linkConfig{route: new(route)})
+	l.config.route.toEdge.Store(true)
 	for range 1000 {
 		l.queue(agree.Pass{From: "c", To: "b", Body: make([]byte, 1000)})
 	}

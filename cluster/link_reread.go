@@ -44,7 +44,7 @@ func (l *link) fitToBudget(logs queuedLogs, late []string, budget int) {
 		texts := map[eventRange][]byte{}
 		for _, events := range ranges {
 			texts[events] = nil
-			if m, ok := logs.reread(topic, events); ok {
+			if m, ok := logs.reread(topic, events.first, events.last); ok {
 				texts[events] = agree.AppendMessageFor(nil, m, l.wire.protocol)
 			}
 		}

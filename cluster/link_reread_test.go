@@ -21,25 +21,24 @@ type fakeLogs struct {
 func (f *fakeLogs) maySkip(string, uint64) bool  { return f.hasKeys }
 func (f *fakeLogs) mayYield(string, uint64) bool { return !f.hasKeys }
 
-func (f *fakeLogs) reread(topic string, events eventRange) (agree.Entries, bool) {
+func (f *fakeLogs) reread(topic string, first uint64, last ringbuf.Position) (agree.Entries, bool) {
 	if f.entries[topic] == nil {
 		return agree.Entries{}, false
 	}
-	last := events.last.Seq
-	return agree.Entries{Topic: agree.Topic(topic), Entries: f.entries[topic][events.first-1 : last], Visible: last}, true
+	return agree.Entries{Topic: agree.Topic(topic), Entries: f.entries[topic][first-1 : last.Seq], Visible: last.Seq}, true
 }
 
 // commit returns the message for a new event.
 func (f *fakeLogs) commit(topic string, body []byte) agree.Entries {
 	at := ringbuf.Position{Epoch: 1, Seq: uint64(len(f.entries[topic]) + 1)}
 	f.entries[topic] = append(f.entries[topic], agree.Entry{Position: at, Body: body})
-	m, _ := f.reread(topic, eventRange{at.Seq, at})
+	m, _ := f.reread(topic, at.Seq, at)
 	return m
 }
 
 func newEdgeLink(peer string) *link {
-	l := newLink(peer, wire{route: new(route), features: agree.SupportedFeatures()})
-	l.wire.route.toEdge.Store(true)
+	l := newLink(peer, wire{features: agree.SupportedFeatures()}, linkConfig{route: new(route)})
+	l.config.route.toEdge.Store(true)
 	return l
 }
 
@@ -83,7 +82,7 @@ func TestLateEventsFitTheBudgetAndAllArrive(t *testing.T) {
 				}
 			}
 			var resets []agree.Reset
-			_ = newLink("a", wire{Reader: bytes.NewReader(frames)}).read(each(func(m agree.Message) {
+			_ = newLink("a", wire{Reader: bytes.NewReader(frames)}, linkConfig{}).read(each(func(m agree.Message) {
 				switch m := m.(type) {
 				case agree.Reset:
 					resets = append(resets, m)

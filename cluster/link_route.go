@@ -7,16 +7,24 @@ import (
 
 // A route is what gossip says about the two ends of a link. A nil route joins relays that may own topics.
 type route struct {
-	fromEdge bool
-	toEdge   atomic.Bool
+	fromEdge    bool
+	toEdge      atomic.Bool
+	otherRegion atomic.Bool
 }
 
-func (r *route) isToEdge() bool { return r != nil && r.toEdge.Load() }
-func (r *route) hasEdge() bool  { return r != nil && (r.fromEdge || r.toEdge.Load()) }
+// SetPeer describes the other end. It may be called while a link uses the route.
+func (r *route) SetPeer(isEdge, isInOtherRegion bool) {
+	r.otherRegion.Store(isInOtherRegion)
+	r.toEdge.Store(isEdge)
+}
+
+func (r *route) isToEdge() bool     { return r != nil && r.toEdge.Load() }
+func (r *route) leavesRegion() bool { return r != nil && r.otherRegion.Load() }
+func (r *route) hasEdge() bool      { return r != nil && (r.fromEdge || r.toEdge.Load()) }
 
 // isFair reports whether the link may be slow, so that a follower's events take turns by topic. Between
 // nearby relays that may own topics, one queue for all is cheaper.
-func (l *link) isFair() bool { return l.wire.route.hasEdge() || l.far() }
+func (l *link) isFair() bool { return l.config.route.hasEdge() || l.far() }
 
 const (
 	// silentTrips is how many round trips a link with an edge may be silent beyond maxSilence. TCP's
@@ -29,13 +37,22 @@ const (
 )
 
 // silenceLimit returns after how long a silence the link ends. No failover waits for an edge's link; see
-// Links.endIfSilent.
+// endIfSilent.
 func (l *link) silenceLimit() time.Duration {
-	if !l.wire.route.hasEdge() {
+	if !l.config.route.hasEdge() {
 		return maxSilence
 	}
 	roundTrip := min(max(time.Duration(l.delay.Load()), 0), maxRoundTrip)
 	return min(maxSilence+silentTrips*roundTrip, maxEdgeSilence)
+}
+
+// endIfSilent ends a link with an edge that has been silent for missedAfter, and reports whether it did.
+func (l *link) endIfSilent() bool {
+	if !l.config.route.hasEdge() || l.handling.Load() || time.Since(l.heardAt()) < missedAfter {
+		return false
+	}
+	l.end(errSilent)
+	return true
 }
 
 // tuneSocket adapts the connection to its path, once that is known. The link's writer calls it.

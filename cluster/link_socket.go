@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"bufio"
+	"bytes"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"sync"
@@ -23,6 +26,19 @@ type socket struct {
 
 	mu     sync.Mutex // guards unsent: TLS also writes from the reader's goroutine
 	unsent []byte
+}
+
+// Wire returns the wire of an upgraded connection over s. in has read the handshake, and perhaps more.
+func (s *socket) Wire(conn net.Conn, in *bufio.Reader) wire {
+	early, _ := in.Peek(in.Buffered())
+	return wire{
+		Reader: io.MultiReader(bytes.NewReader(bytes.Clone(early)), conn),
+		Writer: conn,
+		socket: s,
+		flush:  s.flush,
+		close:  func() { s.Close() },
+		reset:  s.reset,
+	}
 }
 
 // attach makes the socket a link's. beforeRead is called whenever all input has been consumed.
@@ -107,10 +123,9 @@ func (s *socket) awaitRoom() {
 	_ = s.SetWriteDeadline(time.Time{})
 }
 
-// reset closes a connection so that the peer learns of it with the next packet. An orderly end would wait until the peer has
+// reset closes the connection so that the peer learns of it with the next packet. An orderly end would wait until the peer has
 // acknowledged all that was sent before.
-func reset(c net.Conn) {
-	s := socketOf(c)
+func (s *socket) reset() {
 	if t, ok := s.Conn.(*net.TCPConn); ok {
 		t.SetLinger(0)
 	}

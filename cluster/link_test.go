@@ -43,7 +43,7 @@ func each(receive func(agree.Message)) func([]agree.Message) {
 func TestLinkDelivers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wa, wb := pipes()
-		a, b := newLink("b", wa), newLink("a", wb)
+		a, b := newLink("b", wa, linkConfig{}), newLink("a", wb, linkConfig{})
 		var got []agree.Message
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 2)
@@ -78,7 +78,7 @@ func TestLinkSilence(t *testing.T) {
 		wa, wb := pipes()
 		go io.Copy(io.Discard, wb)
 		began := time.Now()
-		err := newLink("b", wa).run(t.Context(), func([]agree.Message) {})
+		err := newLink("b", wa, linkConfig{}).run(t.Context(), func([]agree.Message) {})
 		if lasted := time.Since(began); !errors.Is(err, errSilent) || lasted < maxSilence || lasted > maxSilence+2*pingEvery {
 			t.Errorf("ended after %v: %v", lasted, err)
 		}
@@ -90,7 +90,7 @@ func TestLinkSlow(t *testing.T) {
 	for _, takes := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			wa, wb := pipes()
-			l := newLink("b", wa)
+			l := newLink("b", wa, linkConfig{})
 			ctx, cancel := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
 			go func() { ended <- l.run(ctx, func([]agree.Message) {}) }()
@@ -136,14 +136,14 @@ func TestLinkSlow(t *testing.T) {
 func FuzzLinkRead(f *testing.F) {
 	wa, wb := pipes()
 	_ = wb
-	l := newLink("b", wa)
+	l := newLink("b", wa, linkConfig{})
 	l.send(agree.Reset{Topic: "t"})
 	f.Add(l.pending)
 	f.Add(appendPing(nil, 12345))
 	f.Add(appendPing(nil, -12345))
 	f.Add([]byte{0x7f, 0xff, 0xff, 0xff, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		l := newLink("b", wire{Reader: bytes.NewReader(b), Writer: io.Discard})
+		l := newLink("b", wire{Reader: bytes.NewReader(b), Writer: io.Discard}, linkConfig{})
 		if err := l.read(func([]agree.Message) {}); err == nil {
 			t.Error("a stream that ends is no error")
 		}
@@ -154,7 +154,7 @@ func FuzzLinkRead(f *testing.F) {
 func TestLinkBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wa, wb := pipes()
-		a, b := newLink("b", wa), newLink("a", wb)
+		a, b := newLink("b", wa, linkConfig{}), newLink("a", wb, linkConfig{})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 2)
 		taken := make(chan struct{}, 1)
@@ -184,7 +184,7 @@ func TestLinkBusy(t *testing.T) {
 func TestLinkSilenceBetweenStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wa, _ := pipes()
-		l := newLink("b", wa)
+		l := newLink("b", wa, linkConfig{})
 		var stalls excuses
 		outlastsStall := func() bool {
 			due := time.Now()
@@ -208,7 +208,7 @@ func TestLinkSilenceBetweenStalls(t *testing.T) {
 // What is sent on a link that has ended is not kept.
 func TestLinkClosed(t *testing.T) {
 	wa, _ := pipes()
-	l := newLink("b", wa)
+	l := newLink("b", wa, linkConfig{})
 	l.end(errSlow)
 	l.send(agree.Ack{Topic: "t"})
 	if len(l.pending) != 0 {
@@ -225,11 +225,11 @@ func TestLinkSilenceAfterMessagesWithoutPings(t *testing.T) {
 		go func() {
 			for range messages {
 				time.Sleep(pause)
-				io.WriteString(wb, goldenAck[1:])
+				wb.Write(appendFrame(nil, agree.AppendMessage(nil, agree.Ack{Topic: "t", Epoch: 7, Mark: 9})))
 			}
 		}()
 		began := time.Now()
-		err := newLink("b", wa).run(t.Context(), func([]agree.Message) {})
+		err := newLink("b", wa, linkConfig{}).run(t.Context(), func([]agree.Message) {})
 		if lasted := time.Since(began); !errors.Is(err, errSilent) || lasted != messages*pause+maxSilence {
 			t.Errorf("ended after %v: %v", lasted, err)
 		}
@@ -243,8 +243,7 @@ func TestLinkBacklogIsNoSkew(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w, _ := pipes()
 			reported := false
-			w.now, w.reportSkew = time.Now, func(time.Duration) { reported = true }
-			l := newLink("b", w)
+			l := newLink("b", w, linkConfig{now: time.Now, reportSkew: func(time.Duration) { reported = true }})
 			answered := time.Now()
 			time.Sleep(echoEvery * pingEvery)
 			peerClock := time.Now().Add(c.skew).UnixNano()
@@ -262,7 +261,7 @@ func TestLinkBacklogIsNoSkew(t *testing.T) {
 func TestPingAfterASilenceProvesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := pipes()
-		l := newLink("b", w)
+		l := newLink("b", w, linkConfig{})
 		for i, step := range []struct {
 			after    time.Duration
 			isPrompt bool

@@ -30,7 +30,7 @@ func (w wireWriter) Write(b []byte) (int, error) {
 		n, err := w.l.wire.Write(b[written:min(written+writeSize, len(b))])
 		written += n
 		w.l.sent.Add(uint64(n))
-		w.l.wire.traffic.sent.Add(uint64(n))
+		w.l.config.shared.sent.Add(uint64(n))
 		if err == nil && w.l.out.mayBlock {
 			err = w.l.wire.flush()
 			w.l.lastTaken.Store(w.l.age())
@@ -67,7 +67,7 @@ func (l *link) queue(m agree.Message) (first bool) {
 	slow := queued > maxBacklog || queued > maxPending && l.age()-l.lastTaken.Load() > int64(l.silenceLimit())
 	l.mu.Unlock()
 	if skips {
-		l.wire.reportSkip(m.About())
+		l.config.reportSkip(m.About())
 	}
 	switch {
 	case len(text) > maxMessage:
@@ -102,7 +102,7 @@ func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 		return false, false
 	case agree.PriorityProtocol:
 		_, isDetoured := m.(agree.Pass) // all detours are one queue, which cannot skip
-		takesTurns = isDetoured && exceedsTurn && l.wire.route.isToEdge()
+		takesTurns = isDetoured && exceedsTurn && l.config.route.isToEdge()
 	case agree.PriorityBackfill:
 		takesTurns = true
 	case agree.PriorityCopy:
@@ -167,7 +167,7 @@ func (l *link) writeFrames() (err error) {
 		return fmt.Errorf("link: write: %w", err)
 	}
 	l.sentText.Add(uint64(len(frames)))
-	l.wire.traffic.sentText.Add(uint64(len(frames)))
+	l.config.shared.sentText.Add(uint64(len(frames)))
 	if cap(frames) > 1<<20 {
 		l.out.frames = nil // free a large buffer
 	}
@@ -177,7 +177,7 @@ func (l *link) writeFrames() (err error) {
 // far reports whether the peer is in another region, by its label or by its distance. Traffic to
 // there costs more than compressing single messages does.
 func (l *link) far() bool {
-	return l.wire.otherRegion != nil && l.wire.otherRegion.Load() || l.measured.Load() && !l.near.Load()
+	return l.config.route.leavesRegion() || l.measured.Load() && !l.near.Load()
 }
 
 // lag returns how many bytes are queued for the peer, before compression.
@@ -187,6 +187,7 @@ func (l *link) lag() int {
 	return len(l.pending) + l.queues.bytes + int(l.writing.Load())
 }
 
+// wakeWriter has the link's own goroutine send what is queued. It never blocks.
 func (l *link) wakeWriter() {
 	select {
 	case l.wake <- struct{}{}:
@@ -220,7 +221,7 @@ func (l *link) write() error {
 			l.out.Unlock()
 			clock := int64(0)
 			if pings%echoEvery == 0 || l.inputLag() > slowLinkLag { // a busy peer leaves pings out
-				clock = l.wire.now().UnixNano()
+				clock = l.config.now().UnixNano()
 			}
 			pings++
 			l.mu.Lock()
@@ -253,7 +254,7 @@ func (l *link) writeQueued(sending *progress) error {
 	if more {
 		l.wakeWriter()
 	}
-	sending.report(topic, l.wire.reportProgress)
+	sending.report(topic, l.config.reportProgress)
 	if err := l.writeFrames(); err != nil {
 		return err
 	}

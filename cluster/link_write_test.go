@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"runtime"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,7 +15,8 @@ import (
 )
 
 func directLink(c net.Conn) *link {
-	return newLink("peer", directWire(&socket{Conn: c}, new(bufio.Reader)))
+	s := &socket{Conn: c}
+	return newLink("peer", s.Wire(s, new(bufio.Reader)), linkConfig{})
 }
 
 // A sender writes by itself until the socket is full, and never waits. The writer goes on from there.
@@ -103,11 +103,9 @@ func TestWhatIsCompressed(t *testing.T) {
 		{name: "distant", roundTrips: []time.Duration{40 * time.Millisecond}, events: 4, compressed: true},
 	} {
 		now := time.Now()
-		l := newLink("b", wire{
-			Writer: io.Discard, flush: func() error { return nil }, compress: true,
-			otherRegion: new(atomic.Bool), now: func() time.Time { return now },
-		})
-		l.wire.otherRegion.Store(x.otherRegion)
+		w := wire{Writer: io.Discard, flush: func() error { return nil }, compress: true}
+		l := newLink("b", w, linkConfig{route: new(route), now: func() time.Time { return now }})
+		l.config.route.otherRegion.Store(x.otherRegion)
 		for _, d := range x.roundTrips {
 			l.handlePing(-now.Add(-d).UnixNano())
 		}

@@ -24,8 +24,7 @@ type Links struct {
 	process      uint64        // random: tells a restarted relay from the process before
 	log          *slog.Logger
 	uncompressed bool
-	compressors  compressorPool
-	traffic      traffic
+	shared       linkShared
 	mismatches   mismatches
 
 	dial  func(ctx context.Context, network, address string) (net.Conn, error)
@@ -62,7 +61,6 @@ type peer struct {
 	since        time.Time // when link came up, or when the last one ended
 	reportedDown bool      // onDown was called for the last one
 	outOfView    bool      // it was kept only for its link
-	otherRegion  atomic.Bool
 	route        route
 	cancel       context.CancelFunc // stops dialing; nil: the peer dials
 	questions    *http.Transport    // nil: none was asked since the last link ended
@@ -80,7 +78,7 @@ func (ls *Links) silentFor(name string, now time.Time) time.Duration {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if p := ls.peers[name]; p != nil && p.link != nil {
-		return now.Sub(p.link.heardAt())
+		return now.Sub(p.link.Status().Heard)
 	}
 	if x := ls.records[name]; x != nil {
 		return now.Sub(x.lastHeard)
@@ -177,8 +175,7 @@ func (ls *Links) setPeers(ctx context.Context, members []Member) {
 			p.cancel = nil
 		}
 		p.address = m.Link
-		p.otherRegion.Store(m.Region != ls.region)
-		p.route.toEdge.Store(m.Role == agree.Edge)
+		p.route.SetPeer(m.Role == agree.Edge, m.Region != ls.region)
 		if p.cancel == nil && ls.name < m.Name {
 			var dialing context.Context
 			dialing, p.cancel = context.WithCancel(ctx)
@@ -294,33 +291,32 @@ func (ls *Links) allLinked() bool {
 
 // runLink runs a link to a peer until it ends.
 func (ls *Links) runLink(ctx context.Context, name string, w wire) error {
-	w.compressors, w.traffic, w.now = &ls.compressors, &ls.traffic, ls.clock
-	w.reportProgress = func(topic string) { ls.onProgress(name, topic) }
-	w.reportSkip = func(topic string) { ls.onSkip(name, topic) }
+	config := linkConfig{shared: &ls.shared, now: ls.clock}
+	config.reportProgress = func(topic string) { ls.onProgress(name, topic) }
+	config.reportSkip = func(topic string) { ls.onSkip(name, topic) }
 	var lastLogged time.Time // when skew was last logged; owned by the link's reader
-	w.reportSkew = func(ahead time.Duration) {
+	config.reportSkew = func(ahead time.Duration) {
 		if now := time.Now(); now.Sub(lastLogged) >= time.Hour {
 			lastLogged = now
 			ls.log.Warn("a relay's clock differs from this one's", "name", name, "ahead", ahead.Round(time.Second))
 		}
 	}
-	l := newLink(name, w)
 	ls.mu.Lock()
 	p := ls.peer(name)
 	old := p.link
-	l.wire.otherRegion, l.wire.route = &p.otherRegion, &p.route
+	config.route = &p.route
+	l := newLink(name, w, config)
 	p.link, p.since, p.reportedDown = l, time.Now(), false
 	ls.records[name].links++
 	ls.mu.Unlock()
 	if old != nil { // its last message must be handled before onUp
-		old.end(errReplaced)
-		<-old.ended
+		old.retire()
 	}
 	ls.onUp(name)
 	err := l.run(ctx, func(batch []agree.Message) { ls.onMessages(name, batch) })
 	ls.mu.Lock()
 	if p.link == l {
-		heard := l.heardAt()
+		heard := l.Status().Heard
 		ls.records[name].lastHeard = heard
 		p.questions = nil // their connection has probably had the same fate
 		if p.link, p.since = nil, time.Now(); errors.Is(err, errSilent) {

@@ -17,10 +17,10 @@ func (ls *Links) delay(name string) time.Duration {
 	switch {
 	case p == nil, p.link == nil && ls.records[name].links > 0:
 		return 0
-	case p.link == nil, !p.link.measured.Load():
+	case p.link == nil, !p.link.Status().IsMeasured:
 		return maxRoundTrip
 	}
-	return max(time.Duration(p.link.delay.Load()), 0)
+	return max(p.link.Status().RoundTrip, 0)
 }
 
 // shortestTrip returns the least round-trip time that the link to a relay has had lately; 0 if none was measured.
@@ -28,7 +28,7 @@ func (ls *Links) shortestTrip(name string) time.Duration {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if p := ls.peers[name]; p != nil && p.link != nil {
-		return time.Duration(p.link.distance.least.Load())
+		return p.link.Status().Distance
 	}
 	return 0
 }
@@ -52,11 +52,7 @@ func (ls *Links) endIfSilent(name string) bool {
 		l = p.link
 	}
 	ls.mu.Unlock()
-	if l == nil || !l.wire.route.hasEdge() || l.handling.Load() || time.Since(l.heardAt()) < missedAfter {
-		return false
-	}
-	l.end(errSilent)
-	return true
+	return l != nil && l.endIfSilent()
 }
 
 // reportLost calls onDown for relays that have had no link for pingEvery: a broken link may be back

@@ -96,7 +96,7 @@ func TestReset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reset(&guardedConn{Conn: &socket{Conn: c}})
+	socketOf(&guardedConn{Conn: &socket{Conn: c}}).reset()
 	if _, err := peer.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the peer reads %v", err)
 	}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -101,9 +100,6 @@ func newLinkCertificateMetric(id *linkIdentity) prometheus.Collector {
 	})
 }
 
-// traffic counts bytes of all links, those that ended included.
-type traffic struct{ received, sent, sentText atomic.Uint64 }
-
 // linkMetrics counts links and their bytes whenever metrics are read. The peer is a label, since relays are few. Its series end an hour
 // after it has gone.
 type linkMetrics struct {
@@ -152,6 +148,7 @@ func (m *linkMetrics) Collect(metrics chan<- prometheus.Metric) {
 		metrics <- prometheus.MustNewConstMetric(m.pending, prometheus.GaugeValue, float64(p.pending), p.name)
 		metrics <- prometheus.MustNewConstMetric(m.reconnects, prometheus.CounterValue, float64(max(p.links, 1)-1), p.name)
 	}
+	total := m.links.shared.Traffic()
 	for _, v := range []struct {
 		desc *prometheus.Desc
 		kind prometheus.ValueType
@@ -159,9 +156,9 @@ func (m *linkMetrics) Collect(metrics chan<- prometheus.Metric) {
 	}{
 		{m.count, prometheus.GaugeValue, uint64(count)},
 		{m.connections, prometheus.CounterValue, m.links.accepted.Load()},
-		{m.received, prometheus.CounterValue, m.links.traffic.received.Load()},
-		{m.sent, prometheus.CounterValue, m.links.traffic.sent.Load()},
-		{m.uncompressed, prometheus.CounterValue, m.links.traffic.sentText.Load()},
+		{m.received, prometheus.CounterValue, total.Received},
+		{m.sent, prometheus.CounterValue, total.Sent},
+		{m.uncompressed, prometheus.CounterValue, total.SentText},
 	} {
 		metrics <- prometheus.MustNewConstMetric(v.desc, v.kind, float64(v.n))
 	}
@@ -175,7 +172,7 @@ type peerState struct {
 	pending int           // bytes to be sent
 	ahead   time.Duration // the peer's clock minus this one's
 
-	congestion string // see link.congestionControl
+	congestion string // see link.Status
 }
 
 // peerStates lists those relays, in no order.
@@ -197,8 +194,9 @@ func (ls *Links) peerStates() []peerState {
 	ls.mu.Unlock()
 	for i, l := range links {
 		if l != nil {
-			list[i].pending, list[i].congestion = l.lag(), l.congestionControl()
-			list[i].ahead = time.Duration(l.ahead.Load() + l.delay.Load()/2)
+			s := l.Status()
+			list[i].pending, list[i].congestion = l.lag(), s.Congestion
+			list[i].ahead = s.Ahead + s.RoundTrip/2
 		}
 	}
 	return list

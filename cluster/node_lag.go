@@ -12,6 +12,7 @@ import (
 
 	"freshet/cluster/agree"
 	"freshet/origin/sse"
+	"freshet/ringbuf"
 )
 
 const (
@@ -71,7 +72,7 @@ func (n *Node) watchLag(ctx context.Context) error {
 			return nil
 		case <-timer.C:
 		}
-		queued, isLate := n.links.reviewQueues(n)
+		queued, isLate := reviewQueues(n.links.current(), (*lockedLogs)(n))
 		if n.lag.isActive.Swap(false) || isLate {
 			n.post(func() {
 				isReporting := n.relay.ReportLag(n.now, queued)
@@ -87,26 +88,28 @@ func (n *Node) watchLag(ctx context.Context) error {
 	}
 }
 
-// maySkip, mayYield and reread are the links' queuedLogs.
-func (n *Node) maySkip(topic string, first uint64) bool {
+// lockedLogs answers the links from the protocol. As a type of its own, it adds no method to Node's API.
+type lockedLogs Node
+
+func (n *lockedLogs) maySkip(topic string, first uint64) bool {
 	n.relayMu.Lock()
 	defer n.relayMu.Unlock()
 	return n.running && n.relay.MaySkip(topic, first)
 }
 
-func (n *Node) mayYield(topic string, first uint64) bool {
+func (n *lockedLogs) mayYield(topic string, first uint64) bool {
 	n.relayMu.Lock()
 	defer n.relayMu.Unlock()
 	return n.running && n.relay.MayYield(topic, first)
 }
 
-func (n *Node) reread(topic string, events eventRange) (agree.Entries, bool) {
+func (n *lockedLogs) reread(topic string, first uint64, last ringbuf.Position) (agree.Entries, bool) {
 	n.relayMu.Lock()
 	defer n.relayMu.Unlock()
 	if !n.running {
 		return agree.Entries{}, false
 	}
-	return n.relay.Reread(topic, events.first, events.last)
+	return n.relay.Reread(topic, first, last)
 }
 
 // count updates the metrics and the log, and reports whether it must be called again.

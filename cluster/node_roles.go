@@ -24,11 +24,11 @@ func (n *Node) warnOfMissingRoles() bool {
 		return false
 	}
 	for _, l := range n.links.current() {
-		roundTrip := time.Duration(l.shortest.Load())
-		hasSettled := time.Since(l.began) >= 3*echoEvery*pingEvery
-		if hasSettled && roundTrip > nearOwners && !l.wire.route.hasEdge() {
+		s := l.Status()
+		hasSettled := time.Since(s.Began) >= 3*echoEvery*pingEvery
+		if hasSettled && s.Shortest > nearOwners && !s.HasEdge {
 			n.Log.Warn("relays that may own topics are far apart, so publishes wait for that distance; "+
-				"set cluster.role, see docs/operations/regions.md", "name", l.peer, "round_trip", roundTrip.Round(time.Millisecond))
+				"set cluster.role, see docs/operations/regions.md", "name", s.Peer, "round_trip", s.Shortest.Round(time.Millisecond))
 			return true
 		}
 	}

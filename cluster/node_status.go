@@ -191,10 +191,11 @@ func (ls *Links) status(name string) *LinkStatus {
 	}
 	l, count := p.link, ls.records[name].links
 	ls.mu.Unlock()
+	s := l.Status()
 	return &LinkStatus{
-		Since: l.began, Delay: time.Duration(l.delay.Load()).Seconds(), Ahead: time.Duration(l.ahead.Load()).Seconds(),
-		Quiet:    time.Since(l.heardAt()).Seconds(),
-		Received: l.received.Load(), Sent: l.sent.Load(), Text: l.sentText.Load(), Pending: l.lag(), Links: count,
-		CongestionControl: l.congestionControl(),
+		Since: s.Began, Delay: s.RoundTrip.Seconds(), Ahead: s.Ahead.Seconds(),
+		Quiet:    time.Since(s.Heard).Seconds(),
+		Received: s.Received, Sent: s.Sent, Text: s.SentText, Pending: l.lag(), Links: count,
+		CongestionControl: s.Congestion,
 	}
 }

@@ -49,7 +49,7 @@ func (ls *Links) isPrompt(name string) bool {
 	defer ls.mu.Unlock()
 	if name != "" {
 		p := ls.peers[name]
-		return p != nil && p.link != nil && (p.link.wire.route.hasEdge() || p.link.isPrompt())
+		return p != nil && p.link != nil && (p.link.Status().HasEdge || p.link.isPrompt())
 	}
 	for _, p := range ls.peers {
 		if p.link != nil && p.link.isPrompt() {

@@ -1,6 +1,10 @@
 package cluster
 
 import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,13 +21,26 @@ func TestOwnerBehindABacklogDoesNotVouch(t *testing.T) {
 		if !owner.Vouches("t") {
 			t.Fatal("the owner does not vouch at rest")
 		}
-		owner.links.mu.Lock()
-		for _, p := range owner.links.peers {
-			p.link.delay.Store(int64(2 * maxPromptRoundTrip))
+		owner.links.setRoundTrips(t.Context(), time.Millisecond)
+		if !owner.Vouches("t") {
+			t.Fatal("the owner does not vouch with prompt links")
 		}
-		owner.links.mu.Unlock()
+		owner.links.setRoundTrips(t.Context(), 4*time.Second)
 		if owner.Vouches("t") {
 			t.Error("the owner vouches though no link is prompt")
 		}
 	})
+}
+
+// setRoundTrips replaces each link by one that has just read the answer to a ping. The protocol is not told.
+func (ls *Links) setRoundTrips(ctx context.Context, roundTrip time.Duration) {
+	const pingHeader = "\x80\x00\x00\x08"
+	answer := binary.BigEndian.AppendUint64([]byte(pingHeader), uint64(-time.Now().Add(-roundTrip).UnixNano()))
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for name, p := range ls.peers {
+		w := wire{Reader: bytes.NewReader(answer), Writer: io.Discard, flush: func() error { return nil }, close: func() {}}
+		p.link = newLink(name, w, linkConfig{route: &p.route})
+		_ = p.link.run(ctx, nil) // until the end of its input
+	}
 }
