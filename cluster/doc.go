@@ -35,14 +35,8 @@
 // not overtake the events before it; one timeout covers all topics; events of many topics share a compressor and a write; and numbers
 // need not be parsed from text. Questions of operators are requests of their own, on the same listener.
 //
-// On a link that may be slow, topics take turns (link_queue.go), and an edge skips what has waited too long (link_lag.go). A link with an
-// edge outlasts TCP's retransmissions, and a far one asks for BBR (link_route.go), which it brakes when the path's queue
-// overflows (link_overflow.go).
-//
-// Older events, and topics without keys that are over 2 s late, together get at most half of a crowded
-// link, plus whatever is idle (link_backlog.go). A topic keeps its own turn if it lacks over half of its
-// retention, or keeps falling behind on an overloaded path. A link with an edge may be silent for eight
-// round trips more than another, which delays no failover.
+// Links dials, authenticates and negotiates (link_handshake.go). Package internal/link then runs each
+// connection: its frames, pings, queues and compression.
 //
 // An operator gets a log line for each event, not for each topic. roster logs which relays join, drain, leave, are lost and come back.
 // changes logs how many topics changed hands, and whether topics lack a standby. joinFailures logs why a relay cannot join the others.
@@ -62,6 +56,5 @@
 //
 // Node.Run owns these goroutines: the loop that calls the protocol; one that joins other relays; one that watches the view; one that
 // makes this relay ready; one that writes the history; one that watches the links' lag; a watchdog for the protocol and the disk
-// (node_watchdog.go); the links listener; and for each relay that this one dials, a dialer. Links owns three
-// for each link: a reader, a writer, and one that ends the link when nothing is heard.
+// (node_watchdog.go); the links listener; and for each relay that this one dials, a dialer. Each link has three.
 package cluster

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
+	"freshet/cluster/internal/linktest"
 )
 
 // processTime returns the CPU time of this process.
@@ -25,7 +27,7 @@ func processTime() time.Duration {
 // BenchmarkLink sends events over a link, in groups of different sizes, compressed and not. It uses TLS on loopback. Bytes are
 // those of the link, without TLS and TCP. CPU time is that of both ends together.
 func BenchmarkLink(b *testing.B) {
-	frames, size := sampleFrames(4096)
+	frames, size := linktest.Frames(4096)
 	messages := make([]agree.Message, len(frames))
 	for i, f := range frames {
 		m, err := agree.ParseMessage(f[4:], 0)
@@ -44,9 +46,9 @@ func BenchmarkLink(b *testing.B) {
 				sent, text := from.Status().Sent, from.Status().SentText
 				for b.Loop() {
 					for i, m := range messages {
-						from.queue(m)
+						from.Queue(m)
 						if (i+1)%together == 0 {
-							from.flush()
+							from.Flush()
 							for range together {
 								<-arrived
 							}
@@ -71,7 +73,7 @@ func BenchmarkLink(b *testing.B) {
 }
 
 // benchLinks links two relays, and returns the dialer's end. received is called for each message at the other end.
-func benchLinks(b *testing.B, plain bool, received func()) *link {
+func benchLinks(b *testing.B, plain bool, received func()) *link.Link {
 	a := starOfLinks(b, 1, func(ls *Links) {
 		ls.region, ls.uncompressed = ls.name, plain
 		ls.onMessages = func(_ string, batch []agree.Message) {

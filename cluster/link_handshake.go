@@ -12,6 +12,8 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"freshet/cluster/internal/link"
 )
 
 // A link begins as POST /link, with the headers below in request and response. The dialer offers
@@ -28,7 +30,7 @@ const (
 	headerProtocol    = "Freshet-Protocol"     // the oldest version that the sender speaks
 	headerMaxProtocol = "Freshet-Max-Protocol" // the newest
 	headerFeatures    = "Freshet-Features"     // agree.Features in hex
-	headerDeflate     = "Freshet-Deflate"      // 1: frames travel in groups, see link_deflate.go
+	headerDeflate     = "Freshet-Deflate"      // 1: frames travel in groups, see internal/link/deflate.go
 	linkPath          = "/link"
 	upgradeToken      = "freshet-link"
 )
@@ -54,14 +56,14 @@ func (ls *Links) connect(ctx context.Context, name, address string) error {
 func (ls *Links) dialLink(ctx context.Context, name, address string, upgrade bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	timeout := time.AfterFunc(2*maxSilence, cancel) // for the peer's response
+	timeout := time.AfterFunc(2*link.MaxSilence, cancel) // for the peer's response
 	defer timeout.Stop()
 	tcp, err := ls.dial(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}
 	context.AfterFunc(ctx, func() { tcp.Close() })
-	var conn net.Conn = &socket{Conn: tcp}
+	var conn net.Conn = &link.Socket{Conn: tcp}
 	if ls.identity != nil {
 		config := ls.identity.client(name)
 		config.NextProtos = linkALPN
@@ -84,7 +86,7 @@ func (ls *Links) dialLink(ctx context.Context, name, address string, upgrade boo
 	if err != nil {
 		return err
 	}
-	defer w.close()
+	defer w.Close()
 	protocol, mismatch := supportedProtocols.negotiate(protocolsOf(res.Header))
 	if mismatch != nil && (res.StatusCode == accepted || res.StatusCode == http.StatusHTTPVersionNotSupported) {
 		ls.reportMismatch(name, mismatch)
@@ -96,20 +98,20 @@ func (ls *Links) dialLink(ctx context.Context, name, address string, upgrade boo
 	if got := res.Header.Get(headerRelay); got != name {
 		return fmt.Errorf("the relay at this address is %q, not %q", got, name)
 	}
-	w.protocol, w.features, w.compress = protocol, featuresOf(res.Header), acceptsDeflate(res.Header) && !ls.uncompressed
+	w.Protocol, w.Features, w.Compress = protocol, featuresOf(res.Header), acceptsDeflate(res.Header) && !ls.uncompressed
 	return ls.runLink(ctx, name, w)
 }
 
-func requestUpgrade(conn net.Conn, req *http.Request) (*http.Response, wire, error) {
+func requestUpgrade(conn net.Conn, req *http.Request) (*http.Response, link.Wire, error) {
 	setUpgrade(req.Header)
 	req.Header.Set("User-Agent", "") // none
 	if err := req.Write(conn); err != nil {
-		return nil, wire{}, err
+		return nil, link.Wire{}, err
 	}
 	in := bufio.NewReader(io.LimitReader(conn, maxHandshakeBytes))
 	res, err := http.ReadResponse(in, req)
 	if err != nil {
-		return nil, wire{}, fmt.Errorf("%w: %w", errNoUpgrade, err)
+		return nil, link.Wire{}, fmt.Errorf("%w: %w", errNoUpgrade, err)
 	}
 	return res, socketOf(conn).Wire(conn, in), nil
 }
@@ -120,7 +122,7 @@ func setUpgrade(h http.Header) {
 }
 
 // requestStream opens a link over HTTP/2.
-func (ls *Links) requestStream(conn net.Conn, req *http.Request) (*http.Response, wire, error) {
+func (ls *Links) requestStream(conn net.Conn, req *http.Request) (*http.Response, link.Wire, error) {
 	transport := ls.transport(req.Context(), "")
 	transport.HTTP2 = http2Config() // a link has its own pings
 	transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
@@ -129,14 +131,14 @@ func (ls *Links) requestStream(conn net.Conn, req *http.Request) (*http.Response
 	req.URL.Scheme, req.Body = ls.scheme(), body
 	res, err := transport.RoundTrip(req)
 	if err != nil {
-		return nil, wire{}, err
+		return nil, link.Wire{}, err
 	}
-	return res, wire{
+	return res, link.Wire{
 		Reader: res.Body,
 		Writer: out,
-		flush:  func() error { return nil },
-		close:  func() { socketOf(conn).Close(); out.CloseWithError(io.ErrClosedPipe); res.Body.Close() },
-		reset:  func() { socketOf(conn).reset() },
+		Flush:  func() error { return nil },
+		Close:  func() { socketOf(conn).Close(); out.CloseWithError(io.ErrClosedPipe); res.Body.Close() },
+		Reset:  func() { socketOf(conn).Reset() },
 	}, nil
 }
 
@@ -198,30 +200,30 @@ func (ls *Links) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return
 	}
-	accepted.protocol, accepted.features, accepted.compress = protocol, featuresOf(r.Header), compress
+	accepted.Protocol, accepted.Features, accepted.Compress = protocol, featuresOf(r.Header), compress
 	ls.runLink(r.Context(), name, accepted)
 	panic(http.ErrAbortHandler) // so that the other side sees an error, not a normal end
 }
 
-func acceptUpgrade(w http.ResponseWriter, _ *http.Request) (wire, error) {
+func acceptUpgrade(w http.ResponseWriter, _ *http.Request) (link.Wire, error) {
 	setUpgrade(w.Header())
 	w.Header()["Date"] = nil // none
 	w.WriteHeader(http.StatusSwitchingProtocols)
 	conn, buffered, err := http.NewResponseController(w).Hijack() // sends the response
 	if err != nil {
-		return wire{}, err
+		return link.Wire{}, err
 	}
 	return socketOf(conn).Wire(conn, buffered.Reader), nil
 }
 
-func acceptStream(w http.ResponseWriter, r *http.Request) (wire, error) {
+func acceptStream(w http.ResponseWriter, r *http.Request) (link.Wire, error) {
 	rc, past := http.NewResponseController(w), time.Unix(1, 0)
-	return wire{
+	return link.Wire{
 		Reader: r.Body,
 		Writer: w,
-		flush:  rc.Flush,
-		close:  func() { rc.SetReadDeadline(past); rc.SetWriteDeadline(past) },
-		reset:  func() { socketOf(connOf(r)).reset() },
+		Flush:  rc.Flush,
+		Close:  func() { rc.SetReadDeadline(past); rc.SetWriteDeadline(past) },
+		Reset:  func() { socketOf(connOf(r)).Reset() },
 	}, rc.Flush()
 }
 
@@ -238,16 +240,16 @@ func (l socketListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &socket{Conn: c}, nil
+	return &link.Socket{Conn: c}, nil
 }
 
 // socketOf returns the socket under a connection that Links has dialed or accepted.
-func socketOf(c net.Conn) *socket {
+func socketOf(c net.Conn) *link.Socket {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}
 	if g, ok := c.(*guardedConn); ok {
 		c = g.Conn
 	}
-	return c.(*socket)
+	return c.(*link.Socket)
 }

@@ -22,6 +22,8 @@ import (
 
 	"freshet/cluster/agree"
 	"freshet/cluster/faultnet"
+	"freshet/cluster/internal/link"
+	"freshet/cluster/internal/linktest"
 )
 
 // The bytes of a direct link, as release 0.3.0 sends them. They must stay readable.
@@ -105,7 +107,7 @@ func TestDirectLinkGolden(t *testing.T) {
 			if m := <-relay.got; m != goldenMessage {
 				t.Errorf("received %+v", m)
 			}
-			relay.queue("puppet", goldenMessage).flush()
+			relay.queue("puppet", goldenMessage).Flush()
 			wantBytes(t, conn, goldenAck)
 		})
 	}
@@ -124,13 +126,13 @@ func TestLinkTransports(t *testing.T) {
 					go b.run(t.Context(), b.listener)
 				}
 				go a.connect(t.Context(), "b", b.address)
-				time.Sleep(time.Minute + pingEvery/2)
+				time.Sleep(time.Minute + link.PingEvery/2)
 				for _, pair := range [][2]*testLinks{{a, b}, {b, a}} {
 					l := pair[0].queue(pair[1].name, goldenMessage)
-					if l == nil || (l.Wire().socket == nil) != x.old {
+					if l == nil || (l.Wire().Socket == nil) != x.old {
 						t.Fatalf("the link of %s is %+v", pair[0].name, l)
 					}
-					l.flush()
+					l.Flush()
 					if m := <-pair[1].got; m != goldenMessage {
 						t.Errorf("received %+v", m)
 					}
@@ -200,7 +202,7 @@ func (c readerConn) Close() error                     { return nil }
 func FuzzDirectLink(f *testing.F) {
 	response := goldenResponse + fmt.Sprintf(goldenHeaders, 0, "b")
 	var compressed bytes.Buffer
-	frames, size := sampleFrames(maxBatch + 1)
+	frames, size := linktest.Frames(maxBatch + 1)
 	if err := flate.StatelessDeflate(&compressed, bytes.Join(frames, nil), false, nil); err != nil {
 		f.Fatal(err)
 	}
@@ -212,13 +214,13 @@ func FuzzDirectLink(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		read := func(in io.Reader) (got []agree.Message) {
 			req, _ := http.ReadRequest(bufio.NewReader(strings.NewReader("POST /link HTTP/1.1\r\n\r\n")))
-			_, w, err := requestUpgrade(&socket{Conn: readerConn{in: in}}, req)
+			_, w, err := requestUpgrade(&link.Socket{Conn: readerConn{in: in}}, req)
 			if err != nil {
 				return nil
 			}
-			w.compress, w.protocol = true, agree.Protocol2
-			config := linkConfig{now: func() time.Time { return time.Unix(1, 0) }}
-			err = newLink("b", w, config).run(t.Context(), func(batch []agree.Message) {
+			w.Compress, w.Protocol = true, agree.Protocol2
+			config := link.Config{Now: func() time.Time { return time.Unix(1, 0) }}
+			err = link.New("b", w, config).Run(t.Context(), func(batch []agree.Message) {
 				if got = append(got, batch...); len(batch) > maxBatch {
 					t.Errorf("a batch of %d messages", len(batch))
 				}

@@ -50,7 +50,7 @@ func (ls *Links) protocol(name string) uint8 {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if p := ls.peers[name]; p != nil && p.link != nil {
-		return p.link.Wire().protocol
+		return p.link.Wire().Protocol
 	}
 	return 0
 }
@@ -69,7 +69,7 @@ func (ls *Links) features(name string) agree.Features {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if p := ls.peers[name]; p != nil && p.link != nil {
-		return p.link.Wire().features
+		return p.link.Wire().Features
 	}
 	return 0
 }

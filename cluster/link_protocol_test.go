@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 )
 
 // A puppet of another release opens a link to a starting relay, and sends one message.
@@ -43,7 +44,7 @@ func TestLinkNegotiation(t *testing.T) {
 				if res.StatusCode == http.StatusOK {
 					out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(x.message))), x.message...))
 				}
-				time.Sleep(maxSilence * 9 / 10)
+				time.Sleep(link.MaxSilence * 9 / 10)
 				if got := r.links.protocol("puppet"); got != x.protocol {
 					t.Errorf("the link speaks protocol %d, want %d", got, x.protocol)
 				}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 )
 
 // Links keeps a link to every relay in view. Of two relays, the one whose name sorts first dials.
@@ -24,7 +25,7 @@ type Links struct {
 	process      uint64        // random: tells a restarted relay from the process before
 	log          *slog.Logger
 	uncompressed bool
-	shared       linkShared
+	shared       link.Shared
 	mismatches   mismatches
 
 	dial  func(ctx context.Context, network, address string) (net.Conn, error)
@@ -57,11 +58,11 @@ type Links struct {
 type peer struct {
 	name         string
 	address      string
-	link         *link
+	link         *link.Link
 	since        time.Time // when link came up, or when the last one ended
 	reportedDown bool      // onDown was called for the last one
 	outOfView    bool      // it was kept only for its link
-	route        route
+	route        link.Route
 	cancel       context.CancelFunc // stops dialing; nil: the peer dials
 	questions    *http.Transport    // nil: none was asked since the last link ended
 }
@@ -230,7 +231,7 @@ func (ls *Links) giveUp(name string) bool {
 func (ls *Links) peer(name string) *peer {
 	p := ls.peers[name]
 	if p == nil {
-		p = &peer{name: name, since: time.Now(), route: route{fromEdge: ls.isEdge}}
+		p = &peer{name: name, since: time.Now(), route: link.Route{FromEdge: ls.isEdge}}
 		ls.peers[name] = p
 		if ls.records[name] == nil {
 			ls.records[name] = &peerRecord{lastHeard: p.since}
@@ -243,15 +244,15 @@ func (ls *Links) peer(name string) *peer {
 
 // queue queues a message for a relay. Without a link the message is lost. If it returns a link, the
 // caller must flush that.
-func (ls *Links) queue(to string, m agree.Message) *link {
+func (ls *Links) queue(to string, m agree.Message) *link.Link {
 	ls.mu.Lock()
 	p := ls.peers[to]
-	var l *link
+	var l *link.Link
 	if p != nil {
 		l = p.link
 	}
 	ls.mu.Unlock()
-	if l == nil || !l.queue(m) {
+	if l == nil || !l.Queue(m) {
 		return nil
 	}
 	return l
@@ -265,10 +266,10 @@ func (ls *Links) linked(name string) bool {
 }
 
 // current returns the links, in no order.
-func (ls *Links) current() []*link {
+func (ls *Links) current() []*link.Link {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	links := make([]*link, 0, len(ls.peers))
+	links := make([]*link.Link, 0, len(ls.peers))
 	for _, p := range ls.peers {
 		if p.link != nil {
 			links = append(links, p.link)
@@ -290,12 +291,12 @@ func (ls *Links) allLinked() bool {
 }
 
 // runLink runs a link to a peer until it ends.
-func (ls *Links) runLink(ctx context.Context, name string, w wire) error {
-	config := linkConfig{shared: &ls.shared, now: ls.clock}
-	config.reportProgress = func(topic string) { ls.onProgress(name, topic) }
-	config.reportSkip = func(topic string) { ls.onSkip(name, topic) }
+func (ls *Links) runLink(ctx context.Context, name string, w link.Wire) error {
+	config := link.Config{Shared: &ls.shared, Now: ls.clock}
+	config.ReportProgress = func(topic string) { ls.onProgress(name, topic) }
+	config.ReportSkip = func(topic string) { ls.onSkip(name, topic) }
 	var lastLogged time.Time // when skew was last logged; owned by the link's reader
-	config.reportSkew = func(ahead time.Duration) {
+	config.ReportSkew = func(ahead time.Duration) {
 		if now := time.Now(); now.Sub(lastLogged) >= time.Hour {
 			lastLogged = now
 			ls.log.Warn("a relay's clock differs from this one's", "name", name, "ahead", ahead.Round(time.Second))
@@ -304,29 +305,29 @@ func (ls *Links) runLink(ctx context.Context, name string, w wire) error {
 	ls.mu.Lock()
 	p := ls.peer(name)
 	old := p.link
-	config.route = &p.route
-	l := newLink(name, w, config)
+	config.Route = &p.route
+	l := link.New(name, w, config)
 	p.link, p.since, p.reportedDown = l, time.Now(), false
 	ls.records[name].links++
 	ls.mu.Unlock()
 	if old != nil { // its last message must be handled before onUp
-		old.retire()
+		old.Retire()
 	}
 	ls.onUp(name)
-	err := l.run(ctx, func(batch []agree.Message) { ls.onMessages(name, batch) })
+	err := l.Run(ctx, func(batch []agree.Message) { ls.onMessages(name, batch) })
 	ls.mu.Lock()
 	if p.link == l {
 		heard := l.Status().Heard
 		ls.records[name].lastHeard = heard
 		p.questions = nil // their connection has probably had the same fate
-		if p.link, p.since = nil, time.Now(); errors.Is(err, errSilent) {
+		if p.link, p.since = nil, time.Now(); errors.Is(err, link.ErrSilent) {
 			p.since = heard // the silence was long enough
 		}
 		ls.noteUnlinked()
 	}
 	ls.mu.Unlock()
 	if errors.Is(err, agree.ErrMessage) {
-		ls.reportMismatch(name, fmt.Errorf("it sent a message that is not link protocol %d: %w", w.protocol, err))
+		ls.reportMismatch(name, fmt.Errorf("it sent a message that is not link protocol %d: %w", w.Protocol, err))
 	}
 	ls.log.Debug("link ended", "peer", name, "error", err)
 	return err
@@ -359,5 +360,5 @@ func (ls *Links) keepLinked(ctx context.Context, name, address string) {
 
 // http2Config limits what a link over HTTP/2 may have in flight, and how long a write may wait for a peer.
 func http2Config() *http.HTTP2Config {
-	return &http.HTTP2Config{MaxReceiveBufferPerStream: 4 << 20, MaxReceiveBufferPerConnection: 4 << 20, WriteByteTimeout: 2 * maxSilence}
+	return &http.HTTP2Config{MaxReceiveBufferPerStream: 4 << 20, MaxReceiveBufferPerConnection: 4 << 20, WriteByteTimeout: 2 * link.MaxSilence}
 }

@@ -3,12 +3,14 @@ package cluster
 import (
 	"context"
 	"time"
+
+	"freshet/cluster/internal/link"
 )
 
 // roundTrip returns how far away a relay is: its delay, without a stall.
-func (ls *Links) roundTrip(name string) time.Duration { return min(ls.delay(name), maxRoundTrip) }
+func (ls *Links) roundTrip(name string) time.Duration { return min(ls.delay(name), link.MaxRoundTrip) }
 
-// delay returns the last measured round-trip time to a relay. It is maxRoundTrip before the first
+// delay returns the last measured round-trip time to a relay. It is link.MaxRoundTrip before the first
 // measurement, and 0 once the link has ended.
 func (ls *Links) delay(name string) time.Duration {
 	ls.mu.Lock()
@@ -18,7 +20,7 @@ func (ls *Links) delay(name string) time.Duration {
 	case p == nil, p.link == nil && ls.records[name].links > 0:
 		return 0
 	case p.link == nil, !p.link.Status().IsMeasured:
-		return maxRoundTrip
+		return link.MaxRoundTrip
 	}
 	return max(p.link.Status().RoundTrip, 0)
 }
@@ -33,12 +35,12 @@ func (ls *Links) shortestTrip(name string) time.Duration {
 	return 0
 }
 
-// lagFrom is link.inputLag; 0 without a link.
+// lagFrom is Link.InputLag; 0 without a link.
 func (ls *Links) lagFrom(name string) time.Duration {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if p := ls.peers[name]; p != nil && p.link != nil {
-		return p.link.inputLag()
+		return p.link.InputLag()
 	}
 	return 0
 }
@@ -47,15 +49,15 @@ func (ls *Links) lagFrom(name string) time.Duration {
 // link to that peer would prevent that, so it ends now if it is silent too. The result says whether it did.
 func (ls *Links) endIfSilent(name string) bool {
 	ls.mu.Lock()
-	var l *link
+	var l *link.Link
 	if p := ls.peers[name]; p != nil {
 		l = p.link
 	}
 	ls.mu.Unlock()
-	return l != nil && l.endIfSilent()
+	return l != nil && l.EndIfSilent()
 }
 
-// reportLost calls onDown for relays that have had no link for pingEvery: a broken link may be back
+// reportLost calls onDown for relays that have had no link for link.PingEvery: a broken link may be back
 // in a moment.
 func (ls *Links) reportLost(ctx context.Context) {
 	unlinked := make(chan struct{}, 1)
@@ -86,7 +88,7 @@ func (ls *Links) takeLost() (lost []string, wait time.Duration) {
 		if p.link != nil || p.reportedDown {
 			continue
 		}
-		if left := pingEvery - time.Since(p.since); left > 0 {
+		if left := link.PingEvery - time.Since(p.since); left > 0 {
 			wait = min(wait, left)
 		} else {
 			p.reportedDown = true

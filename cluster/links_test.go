@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 	"freshet/ringbuf"
 )
 
@@ -55,7 +56,7 @@ func TestLinkOutlastsView(t *testing.T) {
 				return nil, errors.New("refused")
 			},
 		}
-		setLink := func(l *link) {
+		setLink := func(l *link.Link) {
 			synctest.Wait()
 			ls.mu.Lock()
 			defer ls.mu.Unlock()
@@ -63,7 +64,7 @@ func TestLinkOutlastsView(t *testing.T) {
 		}
 		view := []Member{{Member: agree.Member{Name: "b"}, Link: "b:7947"}}
 		ls.setPeers(t.Context(), view)
-		setLink(&link{})
+		setLink(&link.Link{})
 		ls.setPeers(t.Context(), nil)
 		setLink(nil)
 		time.Sleep(2 * unreachableAfter)
@@ -96,7 +97,7 @@ func TestReset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	socketOf(&guardedConn{Conn: &socket{Conn: c}}).reset()
+	socketOf(&guardedConn{Conn: &link.Socket{Conn: c}}).Reset()
 	if _, err := peer.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the peer reads %v", err)
 	}

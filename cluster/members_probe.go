@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 )
 
 // memberlist suspects a relay that answers neither a UDP probe nor its TCP fallback within
@@ -27,7 +28,7 @@ func (m *Members) expectedRoundTrip(name string) time.Duration {
 	case !known || m.roundTrip == nil:
 		return 0
 	case starting:
-		return maxRoundTrip
+		return link.MaxRoundTrip
 	}
 	return m.roundTrip(name)
 }

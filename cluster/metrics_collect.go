@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 )
 
 // standing is a label: this relay's part in a topic.
@@ -180,12 +181,12 @@ func (ls *Links) peerStates() []peerState {
 	ls.mu.Lock()
 	at := time.Now()
 	list := make([]peerState, 0, len(ls.records))
-	links := make([]*link, 0, len(ls.records))
+	links := make([]*link.Link, 0, len(ls.records))
 	for name, x := range ls.records {
 		if !x.goneSince.IsZero() && at.Sub(x.goneSince) >= rememberLost {
 			continue // setPeers deletes it at the next change of view
 		}
-		var l *link
+		var l *link.Link
 		if p := ls.peers[name]; p != nil {
 			l = p.link
 		}
@@ -195,7 +196,7 @@ func (ls *Links) peerStates() []peerState {
 	for i, l := range links {
 		if l != nil {
 			s := l.Status()
-			list[i].pending, list[i].congestion = l.lag(), s.Congestion
+			list[i].pending, list[i].congestion = l.Pending(), s.Congestion
 			list[i].ahead = s.Ahead + s.RoundTrip/2
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 )
 
 // Node is this relay's part in a cluster.
@@ -113,7 +114,7 @@ type Node struct {
 	roster    *roster
 	changes   changes
 	holds     holds
-	unflushed [maxDirectWrites]*link // those with messages of this step; see unlock
+	unflushed [maxDirectWrites]*link.Link // those with messages of this step; see unlock
 }
 
 // TLSFiles are paths to PEM files.
@@ -124,8 +125,8 @@ type TLSFiles struct {
 
 const (
 	defaultLinksPort = 7947
-	maxInputs        = 1024 // that wait; then links are read more slowly
-	maxBatch         = 256  // inputs in one step of the protocol
+	maxInputs        = 1024          // that wait; then links are read more slowly
+	maxBatch         = link.MaxBatch // inputs in one step of the protocol
 )
 
 // ErrClosed is returned if the node has stopped, or is not running yet.

@@ -108,6 +108,7 @@ func TestNoticesStopYieldingBeforeTheyAreEvicted(t *testing.T) {
 // Two regions lack 13 MB each.
 func TestSlowLinksShareABudgetAndSkipNothing(t *testing.T) {
 	const events = 130
+	const skipAge, lateBudget, fairPart = 8 * time.Second, 16 << 20, 16 << 10 // as in package link
 	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
 		w := &farWorld{testCluster: c}
 		w.hubs = []farRelay{c.addFar("h1", "near", agree.Hub), c.addFar("h2", "near", agree.Hub)}
@@ -131,7 +132,7 @@ func TestSlowLinksShareABudgetAndSkipNothing(t *testing.T) {
 		held := 0
 		for _, hub := range w.hubs {
 			for _, l := range hub.links.current() {
-				held += l.lag()
+				held += l.Pending()
 			}
 		}
 		if held < lateBudget/2 || held > lateBudget+4*fairPart || w.edges[0].Vouches("t") {

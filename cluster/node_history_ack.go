@@ -45,7 +45,7 @@ func (w *historyWriter) sendAcks() {
 		n.relayMu.Lock()
 		for _, m := range acks {
 			if l := n.links.queue(m.To, m.Message); l != nil {
-				l.wakeWriter()
+				l.WakeWriter()
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 	"freshet/origin/sse"
 	"freshet/ringbuf"
 )
@@ -63,7 +64,7 @@ func newLagWatch(log *slog.Logger, r prometheus.Registerer) *lagWatch {
 
 // watchLag has the protocol report what is late, and warns of distant owners. It wakes together with the links' pings.
 func (n *Node) watchLag(ctx context.Context) error {
-	timer := time.NewTimer(untilPing())
+	timer := time.NewTimer(link.UntilPing())
 	defer timer.Stop()
 	var roles roleWarnings
 	for ticks := 1; ; ticks++ {
@@ -72,7 +73,7 @@ func (n *Node) watchLag(ctx context.Context) error {
 			return nil
 		case <-timer.C:
 		}
-		queued, isLate := reviewQueues(n.links.current(), (*lockedLogs)(n))
+		queued, isLate := link.ReviewQueues(n.links.current(), (*lockedLogs)(n))
 		if n.lag.isActive.Swap(false) || isLate {
 			n.post(func() {
 				isReporting := n.relay.ReportLag(n.now, queued)
@@ -81,29 +82,29 @@ func (n *Node) watchLag(ctx context.Context) error {
 				}
 			})
 		}
-		if ticks%(3*echoEvery) == 0 {
+		if ticks%(3*link.EchoEvery) == 0 {
 			roles.check(n)
 		}
-		timer.Reset(untilPing())
+		timer.Reset(link.UntilPing())
 	}
 }
 
 // lockedLogs answers the links from the protocol. As a type of its own, it adds no method to Node's API.
 type lockedLogs Node
 
-func (n *lockedLogs) maySkip(topic string, first uint64) bool {
+func (n *lockedLogs) MaySkip(topic string, first uint64) bool {
 	n.relayMu.Lock()
 	defer n.relayMu.Unlock()
 	return n.running && n.relay.MaySkip(topic, first)
 }
 
-func (n *lockedLogs) mayYield(topic string, first uint64) bool {
+func (n *lockedLogs) MayYield(topic string, first uint64) bool {
 	n.relayMu.Lock()
 	defer n.relayMu.Unlock()
 	return n.running && n.relay.MayYield(topic, first)
 }
 
-func (n *lockedLogs) reread(topic string, first uint64, last ringbuf.Position) (agree.Entries, bool) {
+func (n *lockedLogs) Reread(topic string, first uint64, last ringbuf.Position) (agree.Entries, bool) {
 	n.relayMu.Lock()
 	defer n.relayMu.Unlock()
 	if !n.running {

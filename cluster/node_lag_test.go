@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 	"freshet/ringbuf"
 )
 
@@ -256,7 +257,7 @@ func TestALinksLagReachesTheSecondEdge(t *testing.T) {
 		wantVouching(t, true, "t", 10*time.Second, w.edges[0].relay, w.edges[1].relay)
 		for delay := farOneWay; delay < 4*time.Second; delay += 200 * time.Millisecond {
 			w.net.Delay(hubNames, edgeNames, delay, 0)
-			time.Sleep(pingEvery)
+			time.Sleep(link.PingEvery)
 		}
 		time.Sleep(5 * time.Second)
 		wantVouching(t, false, "t", 3*time.Second, w.edges[0].relay, w.edges[1].relay)

@@ -155,7 +155,7 @@ func (n *Node) unlock() {
 	n.relayMu.Unlock()
 	for _, l := range links {
 		if l != nil {
-			l.flush()
+			l.Flush()
 		}
 	}
 }
@@ -276,7 +276,7 @@ func (n *Node) carryOut(out agree.Output) {
 		} else if free := slices.Index(n.unflushed[:], nil); free >= 0 {
 			n.unflushed[free] = l
 		} else {
-			l.wakeWriter()
+			l.WakeWriter()
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 )
 
 // nearOwners is the round trip up to which it hardly matters which relay owns a topic.
@@ -25,7 +26,7 @@ func (n *Node) warnOfMissingRoles() bool {
 	}
 	for _, l := range n.links.current() {
 		s := l.Status()
-		hasSettled := time.Since(s.Began) >= 3*echoEvery*pingEvery
+		hasSettled := time.Since(s.Began) >= 3*link.EchoEvery*link.PingEvery
 		if hasSettled && s.Shortest > nearOwners && !s.HasEdge {
 			n.Log.Warn("relays that may own topics are far apart, so publishes wait for that distance; "+
 				"set cluster.role, see docs/operations/regions.md", "name", s.Peer, "round_trip", s.Shortest.Round(time.Millisecond))

@@ -195,7 +195,7 @@ func (ls *Links) status(name string) *LinkStatus {
 	return &LinkStatus{
 		Since: s.Began, Delay: s.RoundTrip.Seconds(), Ahead: s.Ahead.Seconds(),
 		Quiet:    time.Since(s.Heard).Seconds(),
-		Received: s.Received, Sent: s.Sent, Text: s.SentText, Pending: l.lag(), Links: count,
+		Received: s.Received, Sent: s.Sent, Text: s.SentText, Pending: l.Pending(), Links: count,
 		CongestionControl: s.Congestion,
 	}
 }

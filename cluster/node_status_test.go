@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"freshet/cluster/internal/link"
 )
 
 // asJSON returns v as a reader of its JSON sees it.
@@ -73,7 +75,7 @@ func TestStatus(t *testing.T) {
 			m := m.(map[string]any)
 			name := fmt.Sprint("r", i+1)
 			address := c.net.Host(name).Addr().String()
-			link, linked := m["link"].(map[string]any)
+			fields, linked := m["link"].(map[string]any)
 			delete(m, "link")
 			want := map[string]any{
 				"name": name, "region": region(name), "role": "any", "state": "ready", "protocol": float64(Protocol),
@@ -89,14 +91,14 @@ func TestStatus(t *testing.T) {
 				continue
 			}
 			want = map[string]any{
-				"since": link["since"], "delay_seconds": 0.02, "quiet_seconds": link["quiet_seconds"], "clock_ahead_seconds": -0.01, "pending_bytes": 0.0, "links": 1.0,
-				"received_bytes": link["received_bytes"], "sent_bytes": link["sent_bytes"], "sent_text_bytes": link["sent_text_bytes"],
+				"since": fields["since"], "delay_seconds": 0.02, "quiet_seconds": fields["quiet_seconds"], "clock_ahead_seconds": -0.01, "pending_bytes": 0.0, "links": 1.0,
+				"received_bytes": fields["received_bytes"], "sent_bytes": fields["sent_bytes"], "sent_text_bytes": fields["sent_text_bytes"],
 			}
-			if d := cmp.Diff(want, link); d != "" {
+			if d := cmp.Diff(want, fields); d != "" {
 				t.Error(d)
 			}
-			if link["quiet_seconds"].(float64) > maxSilence.Seconds() || link["sent_bytes"].(float64) == 0 {
-				t.Errorf("%s: %v", name, link)
+			if fields["quiet_seconds"].(float64) > link.MaxSilence.Seconds() || fields["sent_bytes"].(float64) == 0 {
+				t.Errorf("%s: %v", name, fields)
 			}
 		}
 
@@ -170,9 +172,9 @@ func TestStatusLag(t *testing.T) {
 		go func() { // it waits for the standby
 			_ = owner.publish(t.Context(), "t", string(make([]byte, 5<<20)))
 		}()
-		time.Sleep(maxSilence / 2)
+		time.Sleep(link.MaxSilence / 2)
 		s := owner.links.status(other.Name)
-		if s == nil || s.Pending < 5<<20 || s.Quiet < (maxSilence/4).Seconds() {
+		if s == nil || s.Pending < 5<<20 || s.Quiet < (link.MaxSilence/4).Seconds() {
 			t.Errorf("half a second after a cut: %+v", s)
 		}
 		if all := owner.links.peerStates(); s != nil && (len(all) != 1 || all[0] != peerState{name: other.Name, linked: true, links: 1, pending: s.Pending, ahead: all[0].ahead}) {

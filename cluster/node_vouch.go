@@ -49,10 +49,10 @@ func (ls *Links) isPrompt(name string) bool {
 	defer ls.mu.Unlock()
 	if name != "" {
 		p := ls.peers[name]
-		return p != nil && p.link != nil && (p.link.Status().HasEdge || p.link.isPrompt())
+		return p != nil && p.link != nil && (p.link.Status().HasEdge || p.link.IsPrompt())
 	}
 	for _, p := range ls.peers {
-		if p.link != nil && p.link.isPrompt() {
+		if p.link != nil && p.link.IsPrompt() {
 			return true
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"freshet/cluster/internal/link"
 )
 
 // An owner whose links all have a backlog may have been replaced without having heard of it.
@@ -39,8 +41,8 @@ func (ls *Links) setRoundTrips(ctx context.Context, roundTrip time.Duration) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for name, p := range ls.peers {
-		w := wire{Reader: bytes.NewReader(answer), Writer: io.Discard, flush: func() error { return nil }, close: func() {}}
-		p.link = newLink(name, w, linkConfig{route: &p.route})
-		_ = p.link.run(ctx, nil) // until the end of its input
+		w := link.Wire{Reader: bytes.NewReader(answer), Writer: io.Discard, Flush: func() error { return nil }, Close: func() {}}
+		p.link = link.New(name, w, link.Config{Route: &p.route})
+		_ = p.link.Run(ctx, nil) // until the end of its input
 	}
 }

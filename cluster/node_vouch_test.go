@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/link"
 )
 
 // watching opens a topic at every relay.
@@ -58,7 +59,7 @@ func TestCutOffOwnerDoesNotVouch(t *testing.T) {
 		others, names := c.allBut(owner)
 
 		c.net.Partition([]string{owner.Name}, names)
-		time.Sleep(maxSilence + 50*time.Millisecond)
+		time.Sleep(link.MaxSilence + 50*time.Millisecond)
 		wantVouching(t, false, "t", 30*time.Second, owner) // also once it has taken the others for dead
 		wantVouching(t, false, "empty", 0, owner)
 		wantVouching(t, true, "t", time.Second, others...)
@@ -112,7 +113,7 @@ func TestEdgeDoesNotVouchForAHungHub(t *testing.T) {
 		wantVouching(t, true, "t", time.Second, hub, edge)
 
 		c.net.Pause("h")
-		time.Sleep(maxSilence + 50*time.Millisecond)
+		time.Sleep(link.MaxSilence + 50*time.Millisecond)
 		wantVouching(t, false, "t", 30*time.Second, edge)
 		c.net.Resume("h")
 		time.Sleep(30 * time.Second)

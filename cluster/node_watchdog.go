@@ -115,6 +115,6 @@ func (n *Node) checkProtocol() {
 // endAll ends every link.
 func (ls *Links) endAll(cause error) {
 	for _, l := range ls.current() {
-		l.end(cause)
+		l.End(cause)
 	}
 }

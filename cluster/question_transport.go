@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"freshet/cluster/internal/link"
 )
 
 // All questions to a relay share one HTTP/2 connection. Pings check it, and the other side closes it
@@ -100,7 +102,7 @@ func (ls *Links) transport(ctx context.Context, name string) *http.Transport {
 		TLSHandshakeTimeout: handshakeTimeout,
 		HTTP2:               http2Config(),
 	}
-	t.HTTP2.SendPingTimeout, t.HTTP2.PingTimeout = maxSilence, 2*maxSilence
+	t.HTTP2.SendPingTimeout, t.HTTP2.PingTimeout = link.MaxSilence, 2*link.MaxSilence
 	t.Protocols.SetUnencryptedHTTP2(ls.identity == nil)
 	if ls.identity != nil {
 		t.Protocols.SetHTTP2(true)

@@ -43,6 +43,7 @@ var mayImport = map[string][]string{
 	"freshet/origin/delta":               {},
 	"freshet/origin/sse":                 {},
 	"freshet/cluster":                    {"freshet/cluster/...", "freshet/ringbuf", "freshet/origin/sse", "golang.org/x/net/...", "github.com/prometheus/...", "github.com/hashicorp/...", "golang.org/x/sys/unix", "github.com/cespare/xxhash/v2", "github.com/klauspost/compress/..."},
+	"freshet/cluster/internal/link":      {"freshet/cluster/agree", "freshet/ringbuf", "golang.org/x/sys/unix", "github.com/klauspost/compress/..."},
 	"freshet/ringbuf":                    {"freshet/ringbuf/internal/...", "golang.org/x/time/rate", "github.com/klauspost/compress/...", "github.com/google/btree"},
 }
 

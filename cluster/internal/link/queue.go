@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"container/heap"
@@ -14,7 +14,7 @@ import (
 //
 // The queues share the link by self-clocked fair queuing: the next frame is the one that would be
 // complete first if all queues were served at the same rate. So a quiet topic's event is next, however
-// many topics are busy. Backlogs share one turn (link_backlog.go).
+// many topics are busy. Backlogs share one turn (backlog.go).
 //
 // The wire has one message in parts at a time. Meanwhile others go whole, if they fit into a frame.
 type topicQueues struct {
@@ -54,7 +54,7 @@ type topicQueue struct {
 	finish   int64 // virtual time at which its next frame is complete
 	index    int   // in its heap; -1: it is in none
 
-	yields      bool // it had only overdue events at the last review; see link.setBacklogs
+	yields      bool // it had only overdue events at the last review; see Link.setBacklogs
 	isInBacklog bool // its heap is that of the backlogs
 	trend       trend
 }
@@ -64,7 +64,7 @@ type queuedMessage struct {
 	priority agree.Priority
 	queued   time.Duration // the link's age
 	eventRange
-	released int // bytes of the text that was released; 0: it is there. See link_reread.go
+	released int // bytes of the text that was released; 0: it is there. See reread.go
 }
 
 func (m queuedMessage) size() int { return len(m.text) + m.released }
@@ -103,7 +103,7 @@ func (qs *topicQueues) schedule(q *topicQueue) {
 		delete(qs.byLane, q.lane)
 		return
 	}
-	if q.messages[0].released > 0 { // link.refill schedules it
+	if q.messages[0].released > 0 { // Link.refill schedules it
 		return
 	}
 	cost := min(len(q.messages[0].text), maxFrame)
@@ -254,7 +254,7 @@ type progress struct {
 }
 
 func (p *progress) report(topic string, to func(topic string)) {
-	if now := time.Now(); to != nil && topic != "" && (topic != p.topic || now.Sub(p.reported) >= maxSilence/4) {
+	if now := time.Now(); to != nil && topic != "" && (topic != p.topic || now.Sub(p.reported) >= MaxSilence/4) {
 		p.topic, p.reported = topic, now
 		to(topic)
 	}

@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"bufio"
@@ -14,25 +14,12 @@ import (
 	"freshet/cluster/agree"
 )
 
-// A link is a duplex stream of frames between two relays. A frame is a length of four bytes, big endian, and that many bytes of a
-// message. Under pingMark it is a ping: the clock of its sender, which the other side sends back negated.
-//
-// Both sides ping every pingEvery. A side that hears nothing for its silenceLimit ends the link. Most pings have the clock 0, which is not
-// answered: with a thousand relays, answers would be half the work of an idle relay. The first frame is a ping, so that each side knows
-// the other's clock before it reads a time.
-//
-// A message that is longer than a frame, such as a copy of a topic, travels in parts. Messages about other topics go between them
-// (link_queue.go). link_deflate.go says how frames are compressed, link_handshake.go what carries them.
-//
-// A commit takes three writes between owner and standby. A publish at another relay adds two, or one at the standby, and each relay
-// that follows the topic adds one.
-//
-// Waking a goroutine costs more than a small write. So a sender writes its frames itself where that cannot block, and the reader hands
-// over all that it has read at once. The link's writer sends the rest: pings, batches, long messages, and what the socket had no room for.
 const (
-	pingEvery  = 300 * time.Millisecond
-	echoEvery  = 10 // one ping of so many, the first included, has a clock
-	maxSilence = time.Second
+	PingEvery  = 300 * time.Millisecond
+	EchoEvery  = 10 // one ping of so many, the first included, has a clock
+	MaxSilence = time.Second
+	MaxBatch   = 256 // messages that are delivered at once
+
 	minSkew    = 30 * time.Second // smaller differences count as none: a relay that was paused reads a ping late
 	maxFrame   = 256 << 10
 	maxMessage = 1 << 30
@@ -50,46 +37,46 @@ const (
 )
 
 var (
-	errSilent   = errors.New("link: nothing heard within the silence limit")
+	ErrSilent   = errors.New("link: nothing heard within the silence limit")
 	errSlow     = errors.New("link: the peer does not read what is sent")
 	errTooLong  = errors.New("link: a message is too long")
 	errReplaced = errors.New("link: replaced by a newer one")
 )
 
-// A wire is the connection or HTTP/2 stream that a link uses, and what its handshake has settled.
-type wire struct {
+// A Wire is the connection or HTTP/2 stream that a link uses, and what its handshake has settled.
+type Wire struct {
 	io.Reader
 	io.Writer
-	socket   *socket // under Reader and Writer; nil: an HTTP/2 stream
-	flush    func() error
-	close    func()         // ends reads and writes that block
-	reset    func()         // breaks the connection, even if the peer reads nothing; nil: use close
-	protocol uint8          // negotiated version
-	features agree.Features // declared by the peer
-	compress bool           // both sides support it
+	Socket   *Socket // under Reader and Writer; nil: an HTTP/2 stream
+	Flush    func() error
+	Close    func()         // ends reads and writes that block
+	Reset    func()         // breaks the connection, even if the peer reads nothing; nil: use Close
+	Protocol uint8          // negotiated version
+	Features agree.Features // declared by the peer
+	Compress bool           // both sides support it
 }
 
-// linkConfig is what a link gets from its relay.
-type linkConfig struct {
-	shared         *linkShared // nil: compress without memory
-	route          *route
-	now            func() time.Time          // nil: time.Now
-	reportSkew     func(ahead time.Duration) // called for each ping from a clock that differs; nil: none
-	reportProgress func(topic string)        // called a few times a second while a long message is sent or received; nil: none
-	reportSkip     func(topic string)        // a topic's events are dropped until an agree.Reset with Skip; must not block
+// Config is what a link gets from its relay.
+type Config struct {
+	Shared         *Shared // nil: compress without memory
+	Route          *Route
+	Now            func() time.Time          // nil: time.Now
+	ReportSkew     func(ahead time.Duration) // called for each ping from a clock that differs; nil: none
+	ReportProgress func(topic string)        // called a few times a second while a long message is sent or received; nil: none
+	ReportSkip     func(topic string)        // a topic's events are dropped until an agree.Reset with Skip; must not block
 }
 
-// linkShared is what all links of a relay have in common. The zero value is ready to use.
-type linkShared struct {
+// Shared is what all links of a relay have in common. The zero value is ready to use.
+type Shared struct {
 	compressors compressorPool
 	counters
 }
 
-// link is one connection to a peer.
-type link struct {
+// Link is one connection to a peer.
+type Link struct {
 	peer   string
-	wire   wire
-	config linkConfig
+	wire   Wire
+	config Config
 	began  time.Time
 
 	mu       sync.Mutex // guards what follows, up to closed
@@ -98,13 +85,13 @@ type link struct {
 	report   []byte                   // the frame of the latest message with agree.PriorityReport; nil: it was written
 	skipping map[string]time.Duration // topics whose events are dropped, with the queue time of the oldest; see skip
 	closed   error
-	text     []byte        // buffer of the last message; owned by the caller of queue
+	text     []byte        // buffer of the last message; owned by the caller of Queue
 	wake     chan struct{} // capacity 1: there is something to write, or the link is closed
 	done     chan struct{} // closed when closed is set
 	ended    chan struct{} // closed after the last message was received
 
-	out     linkOutput
-	in      linkInput
+	out     output
+	in      input
 	pings   pingTimes
 	proof   linkProof
 	overdue *time.Timer // fires when no ping was read for pingOverdue
@@ -125,54 +112,54 @@ type link struct {
 	congestion atomic.Pointer[string] // see congestionControl; nil: it was not chosen yet
 }
 
-// linkInput is owned by the reader.
-type linkInput struct {
+// input is owned by the reader.
+type input struct {
 	receive func([]agree.Message)
 	batch   []agree.Message // read, and not delivered yet
 }
 
 // wireReader counts bytes, and notes when the last one came.
-type wireReader struct{ l *link }
+type wireReader struct{ l *Link }
 
 func (r wireReader) Read(b []byte) (int, error) {
-	if r.l.wire.socket == nil { // else it knows better when the input is used up
+	if r.l.wire.Socket == nil { // else it knows better when the input is used up
 		r.l.deliver()
 	}
 	n, err := r.l.wire.Read(b)
 	if n > 0 {
 		r.l.lastHeard.Store(r.l.age())
 		r.l.received.Add(uint64(n))
-		r.l.config.shared.received.Add(uint64(n))
+		r.l.config.Shared.received.Add(uint64(n))
 	}
 	return n, err
 }
 
-// newLink returns a link that owns the wire. It does not block, and starts no goroutine.
-func newLink(peer string, w wire, config linkConfig) *link {
-	l := &link{
+// New returns a link that owns the wire. It does not block, and starts no goroutine.
+func New(peer string, w Wire, config Config) *Link {
+	l := &Link{
 		peer: peer, wire: w, config: config, began: time.Now(),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), ended: make(chan struct{}),
 	}
 	l.overdue = time.NewTimer(pingOverdue)
-	if l.config.now == nil {
-		l.config.now = time.Now
+	if l.config.Now == nil {
+		l.config.Now = time.Now
 	}
-	if w.socket != nil {
-		w.socket.attach(l.deliver)
+	if w.Socket != nil {
+		w.Socket.attach(l.deliver)
 	}
 	l.out.deflater = deflater{w: wireWriter{l}}
-	if config.shared == nil {
-		l.config.shared = new(linkShared)
+	if config.Shared == nil {
+		l.config.Shared = new(Shared)
 	} else {
-		l.out.deflater.pool = &config.shared.compressors
+		l.out.deflater.pool = &config.Shared.compressors
 	}
-	l.pending = appendPing(nil, l.config.now().UnixNano())
-	l.wakeWriter()
+	l.pending = appendPing(nil, l.config.Now().UnixNano())
+	l.WakeWriter()
 	return l
 }
 
-// end closes the link. Later calls do nothing.
-func (l *link) end(cause error) {
+// End closes the link. Later calls do nothing.
+func (l *Link) End(cause error) {
 	l.mu.Lock()
 	first := l.closed == nil
 	if first {
@@ -183,27 +170,27 @@ func (l *link) end(cause error) {
 	l.mu.Unlock()
 	if first {
 		// Reset the connection: a peer that still reads learns of it at once, and a blocked write ends.
-		if l.wire.reset != nil && (cause == errSilent || errors.Is(cause, errSlow)) {
-			l.wire.reset()
+		if l.wire.Reset != nil && (cause == ErrSilent || errors.Is(cause, errSlow)) {
+			l.wire.Reset()
 		}
-		l.wire.close()
+		l.wire.Close()
 	}
 }
 
-// retire ends a link that a newer one replaces, and waits until its last message has been received.
-func (l *link) retire() {
-	l.end(errReplaced)
+// Retire ends a link that a newer one replaces, and waits until its last message has been received.
+func (l *Link) Retire() {
+	l.End(errReplaced)
 	<-l.ended
 }
 
-// run carries frames both ways until the link ends, and returns why. It calls receive with the messages in order, at most maxBatch
+// Run carries frames both ways until the link ends, and returns why. It calls receive with the messages in order, at most MaxBatch
 // at a time. receive must not keep the slice.
-func (l *link) run(ctx context.Context, receive func([]agree.Message)) error {
+func (l *Link) Run(ctx context.Context, receive func([]agree.Message)) error {
 	var both sync.WaitGroup
-	stop := context.AfterFunc(ctx, func() { l.end(context.Cause(ctx)) })
+	stop := context.AfterFunc(ctx, func() { l.End(context.Cause(ctx)) })
 	defer stop()
-	both.Go(func() { l.end(l.write()) })
-	both.Go(func() { l.end(l.read(receive)) })
+	both.Go(func() { l.End(l.write()) })
+	both.Go(func() { l.End(l.read(receive)) })
 	l.watchSilence()
 	both.Wait()
 	close(l.ended)
@@ -216,12 +203,12 @@ func appendPing(b []byte, at int64) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(at))
 }
 
-func (l *link) read(receive func([]agree.Message)) error {
+func (l *Link) read(receive func([]agree.Message)) error {
 	l.in.receive = receive
 	defer l.deliver()
 	in := bufio.NewReaderSize(wireReader{l}, 32<<10)
 	var r io.Reader = in
-	if l.wire.compress {
+	if l.wire.Compress {
 		r = newInflater(in)
 	}
 	var header [4]byte
@@ -256,25 +243,25 @@ func (l *link) read(receive func([]agree.Message)) error {
 		if part && !last {
 			parts = b
 			if topic, ok := agree.About(parts); ok {
-				coming.report(topic, l.config.reportProgress)
+				coming.report(topic, l.config.ReportProgress)
 			}
 			continue
 		}
 		m, err := agree.ParseMessage(b, l.skew())
-		if errors.Is(err, agree.ErrUnknownKind) && l.wire.protocol >= agree.Protocol2 {
+		if errors.Is(err, agree.ErrUnknownKind) && l.wire.Protocol >= agree.Protocol2 {
 			continue
 		}
 		if err != nil {
 			return fmt.Errorf("link: %w", err)
 		}
-		if l.in.batch = append(l.in.batch, m); len(l.in.batch) == maxBatch {
+		if l.in.batch = append(l.in.batch, m); len(l.in.batch) == MaxBatch {
 			l.deliver()
 		}
 	}
 }
 
 // deliver hands over the messages that were read. The reader calls it before it waits for more.
-func (l *link) deliver() {
+func (l *Link) deliver() {
 	if len(l.in.batch) == 0 {
 		return
 	}
@@ -287,7 +274,7 @@ func (l *link) deliver() {
 }
 
 // handlePing answers a ping, or takes the answer to one.
-func (l *link) handlePing(clock int64) {
+func (l *Link) handlePing(clock int64) {
 	l.overdue.Reset(pingOverdue)
 	l.notePing()
 	if clock >= 0 {
@@ -295,7 +282,7 @@ func (l *link) handlePing(clock int64) {
 	}
 	switch {
 	case clock < 0:
-		delay := l.config.now().UnixNano() + clock
+		delay := l.config.Now().UnixNano() + clock
 		if l.delay.Store(delay); delay < int64(farDelay) {
 			l.near.Store(true)
 		}
@@ -310,27 +297,27 @@ func (l *link) handlePing(clock int64) {
 	case clock == 0:
 		return
 	}
-	l.ahead.Store(clock - l.config.now().UnixNano())
-	if d := l.skew(); d != 0 && l.config.reportSkew != nil && !l.mayBeBacklog(d, clock) {
-		l.config.reportSkew(d)
+	l.ahead.Store(clock - l.config.Now().UnixNano())
+	if d := l.skew(); d != 0 && l.config.ReportSkew != nil && !l.mayBeBacklog(d, clock) {
+		l.config.ReportSkew(d)
 	}
 	l.mu.Lock()
 	l.pending = appendPing(l.pending, -clock)
 	l.mu.Unlock()
-	l.wakeWriter()
+	l.WakeWriter()
 }
 
 // mayBeBacklog reports whether a ping with this clock may show a skew only because it has waited on the
 // link. The peer sent it after its last answer. So a clock that is really behind is also well behind
 // the time in that answer, however long both have waited.
-func (l *link) mayBeBacklog(skew time.Duration, clock int64) bool {
+func (l *Link) mayBeBacklog(skew time.Duration, clock int64) bool {
 	echoed := l.echoed.Load()
 	isBehindAnswer := echoed != 0 && time.Duration(echoed-clock) >= minSkew/2
 	return skew < 0 && !isBehindAnswer
 }
 
 // skew returns how far the peer's clock is ahead; 0 if by less than minSkew.
-func (l *link) skew() time.Duration {
+func (l *Link) skew() time.Duration {
 	if d := time.Duration(l.ahead.Load()); d.Abs() >= minSkew {
 		return d
 	}

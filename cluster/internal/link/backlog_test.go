@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"fmt"
@@ -34,7 +34,7 @@ func TestSharesOfALink(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			const messages = 400
-			l, text := newLink("b", wire{}, linkConfig{}), make([]byte, 1000)
+			l, text := New("b", Wire{}, Config{}), make([]byte, 1000)
 			for _, kind := range []queues{x.mine, x.others} {
 				for i := range kind.count * messages {
 					own := lane{fmt.Sprint(kind.prefix, i%kind.count), kind.priority == agree.PriorityBackfill}
@@ -45,7 +45,7 @@ func TestSharesOfALink(t *testing.T) {
 					l.queues.add(own, queuedMessage{text: text, priority: priority})
 				}
 			}
-			time.Sleep(overdueAfter + pingEvery)
+			time.Sleep(overdueAfter + PingEvery)
 			l.reviewQueues(&fakeLogs{})
 			l.queues.appendFrames(nil, messages*len(text))
 			sent := 0
@@ -67,8 +67,8 @@ func TestSharesOfALink(t *testing.T) {
 // boardLogs has keys in the topics that are named so.
 type boardLogs struct{ fakeLogs }
 
-func (*boardLogs) maySkip(topic string, _ uint64) bool  { return strings.HasPrefix(topic, "board") }
-func (*boardLogs) mayYield(topic string, _ uint64) bool { return !strings.HasPrefix(topic, "board") }
+func (*boardLogs) MaySkip(topic string, _ uint64) bool  { return strings.HasPrefix(topic, "board") }
+func (*boardLogs) MayYield(topic string, _ uint64) bool { return !strings.HasPrefix(topic, "board") }
 
 // The link carries 100 messages a second. A burst makes 40 accounts late, and each then gets a steady rate.
 func TestBacklogsYieldUnlessTheyGrowBesideLateBoards(t *testing.T) {
@@ -82,7 +82,7 @@ func TestBacklogsYieldUnlessTheyGrowBesideLateBoards(t *testing.T) {
 		{"a shrinking backlog beside boards that never fit", 100, 0, 100, "board-odds"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l, text := newLink("b", wire{}, linkConfig{}), make([]byte, 1000)
+			l, text := New("b", Wire{}, Config{}), make([]byte, 1000)
 			add := func(prefix string, topics, each int) {
 				for i := range topics * each {
 					m := queuedMessage{text: text, priority: agree.PriorityEvents, queued: time.Duration(l.age())}

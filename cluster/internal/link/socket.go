@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"bufio"
@@ -15,9 +15,9 @@ import (
 // cut off is silent, and lost sooner. One that is busy with a long message stops reading meanwhile.
 const maxStall = 10 * time.Second
 
-// A socket is the TCP connection under a link's TLS. Once attached, it buffers what TLS writes, so
+// A Socket is the TCP connection under a link's TLS. Once attached, it buffers what TLS writes, so
 // that a sender can try to send without the risk of blocking: crypto/tls cannot resume a write.
-type socket struct {
+type Socket struct {
 	net.Conn
 
 	// Set by attach, while the connection is unused.
@@ -29,24 +29,24 @@ type socket struct {
 }
 
 // Wire returns the wire of an upgraded connection over s. in has read the handshake, and perhaps more.
-func (s *socket) Wire(conn net.Conn, in *bufio.Reader) wire {
+func (s *Socket) Wire(conn net.Conn, in *bufio.Reader) Wire {
 	early, _ := in.Peek(in.Buffered())
-	return wire{
+	return Wire{
 		Reader: io.MultiReader(bytes.NewReader(bytes.Clone(early)), conn),
 		Writer: conn,
-		socket: s,
-		flush:  s.flush,
-		close:  func() { s.Close() },
-		reset:  s.reset,
+		Socket: s,
+		Flush:  s.flush,
+		Close:  func() { s.Close() },
+		Reset:  s.Reset,
 	}
 }
 
 // attach makes the socket a link's. beforeRead is called whenever all input has been consumed.
-func (s *socket) attach(beforeRead func()) {
+func (s *Socket) attach(beforeRead func()) {
 	s.raw, s.beforeRead = newRawSocket(s.Conn), beforeRead
 }
 
-func (s *socket) Read(b []byte) (int, error) {
+func (s *Socket) Read(b []byte) (int, error) {
 	if s.beforeRead != nil {
 		s.beforeRead()
 	}
@@ -56,7 +56,7 @@ func (s *socket) Read(b []byte) (int, error) {
 	return s.Conn.Read(b)
 }
 
-func (s *socket) Write(b []byte) (int, error) {
+func (s *Socket) Write(b []byte) (int, error) {
 	if s.beforeRead == nil {
 		return s.Conn.Write(b)
 	}
@@ -67,7 +67,7 @@ func (s *socket) Write(b []byte) (int, error) {
 }
 
 // take returns the bytes to send next, after dropping those that were sent.
-func (s *socket) take(sent int) []byte {
+func (s *Socket) take(sent int) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if sent > 0 {
@@ -77,7 +77,7 @@ func (s *socket) take(sent int) []byte {
 }
 
 // releaseIdle frees an empty buffer: there may be a thousand links.
-func (s *socket) releaseIdle() {
+func (s *Socket) releaseIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.unsent) == 0 && cap(s.unsent) > 1<<10 {
@@ -87,7 +87,7 @@ func (s *socket) releaseIdle() {
 
 // tryFlush sends what the kernel accepts at once, and reports whether that was all. It leaves
 // errors to flush. Only one goroutine at a time may call either.
-func (s *socket) tryFlush() bool {
+func (s *Socket) tryFlush() bool {
 	b := s.take(0)
 	if len(b) > 0 && s.raw != nil {
 		b = s.take(s.raw.tryWrite(b))
@@ -96,7 +96,7 @@ func (s *socket) tryFlush() bool {
 }
 
 // flush sends everything, or fails when the peer has accepted nothing for maxStall.
-func (s *socket) flush() error {
+func (s *Socket) flush() error {
 	if s.tryFlush() {
 		return nil
 	}
@@ -116,16 +116,16 @@ func (s *socket) flush() error {
 	return nil
 }
 
-// awaitRoom waits for rawSocket.awaitRoom, at most for maxSilence. The next write finds any error.
-func (s *socket) awaitRoom() {
-	_ = s.SetWriteDeadline(time.Now().Add(maxSilence))
+// awaitRoom waits for rawSocket.awaitRoom, at most for MaxSilence. The next write finds any error.
+func (s *Socket) awaitRoom() {
+	_ = s.SetWriteDeadline(time.Now().Add(MaxSilence))
 	_ = s.raw.awaitRoom()
 	_ = s.SetWriteDeadline(time.Time{})
 }
 
-// reset closes the connection so that the peer learns of it with the next packet. An orderly end would wait until the peer has
+// Reset closes the connection so that the peer learns of it with the next packet. An orderly end would wait until the peer has
 // acknowledged all that was sent before.
-func (s *socket) reset() {
+func (s *Socket) Reset() {
 	if t, ok := s.Conn.(*net.TCPConn); ok {
 		t.SetLinger(0)
 	}

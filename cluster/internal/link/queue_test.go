@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"bytes"
@@ -21,13 +21,13 @@ func TestLinkParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wa, wb := pipes()
 		sends, takes := map[string]bool{}, map[string]bool{}
-		a := newLink("b", wa, linkConfig{reportProgress: func(topic string) { sends[topic] = true }})
-		b := newLink("a", wb, linkConfig{reportProgress: func(topic string) { takes[topic] = true }})
+		a := New("b", wa, Config{ReportProgress: func(topic string) { sends[topic] = true }})
+		b := New("a", wb, Config{ReportProgress: func(topic string) { takes[topic] = true }})
 		var got []string
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 2)
 		go func() {
-			ended <- b.run(ctx, each(func(m agree.Message) {
+			ended <- b.Run(ctx, each(func(m agree.Message) {
 				size := 0
 				if m, ok := m.(agree.Entries); ok {
 					for i := range m.Entries {
@@ -47,14 +47,14 @@ func TestLinkParts(t *testing.T) {
 		a.send(agree.Ack{Topic: "large"})
 		a.send(agree.Entries{Topic: "second", Entries: entries[:1]})
 		a.send(agree.Ack{Topic: "other"})
-		go func() { ended <- a.run(ctx, func([]agree.Message) {}) }() // when all of them wait: else the first may be gone by then
+		go func() { ended <- a.Run(ctx, func([]agree.Message) {}) }() // when all of them wait: else the first may be gone by then
 		time.Sleep(time.Minute)
 		synctest.Wait() // a ping may be due at this very moment
 		want := []string{"agree.Ack other 0", "agree.Entries large 921600", "agree.Ack large 0", "agree.Entries second 307200"}
 		if d := cmp.Diff(want, got); d != "" {
 			t.Error(d)
 		}
-		if n := a.lag(); n != 0 || len(a.queues.byLane) != 0 {
+		if n := a.Pending(); n != 0 || len(a.queues.byLane) != 0 {
 			t.Errorf("%d bytes wait still, of %v", n, a.queues.byLane)
 		}
 		cancel()
@@ -97,7 +97,7 @@ func TestQueuesKeepEachTopicsOrder(t *testing.T) {
 			frames, _ = queues.appendFrames(frames, fairPart)
 		}
 		got := map[string][]uint64{}
-		err := newLink("a", wire{Reader: bytes.NewReader(frames)}, linkConfig{}).read(each(func(m agree.Message) {
+		err := New("a", Wire{Reader: bytes.NewReader(frames)}, Config{}).read(each(func(m agree.Message) {
 			if serial := m.(agree.Entries).Visible; serial%2 == 0 {
 				got[m.About()] = append(got[m.About()], serial)
 			}
@@ -122,17 +122,17 @@ func TestOnlyEdgesThatCanSkipDo(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			skipped := false
-			l := newLink("b", wire{features: x.features}, linkConfig{route: &route{fromEdge: true}, reportSkip: func(string) { skipped = true }})
-			l.config.route.toEdge.Store(x.isEdge)
+			l := New("b", Wire{Features: x.features}, Config{Route: &Route{FromEdge: true}, ReportSkip: func(string) { skipped = true }})
+			l.config.Route.toEdge.Store(x.isEdge)
 			events := agree.Entries{Topic: "t", Entries: []agree.Entry{{Body: make([]byte, 2*fairPart)}}}
-			l.queue(events)
+			l.Queue(events)
 			time.Sleep(skipAge)
 			if l.reviewQueues(always); skipped {
 				t.Errorf("%s skips after %v", x.name, skipAge)
 			}
-			time.Sleep(pingEvery)
+			time.Sleep(PingEvery)
 			lags, _ := l.reviewQueues(always)
-			l.queue(events)
+			l.Queue(events)
 			if isEmpty := l.queues.bytes == 0; skipped != x.skips || isEmpty != x.skips || lags["t"] < skipAge {
 				t.Errorf("%s skips: %v, has %d bytes queued, and a lag of %v", x.name, skipped, l.queues.bytes, lags["t"])
 			}
@@ -146,27 +146,27 @@ func TestTheBusiestTopicSkipsAtALinksBound(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) { // after a real second, the link would end because nobody reads it
 		var skipped []string
-		l := newLink("b", wire{features: agree.SupportedFeatures()}, linkConfig{route: new(route)})
-		l.config.reportSkip = func(topic string) { skipped = append(skipped, topic) }
-		l.config.route.toEdge.Store(true)
+		l := New("b", Wire{Features: agree.SupportedFeatures()}, Config{Route: new(Route)})
+		l.config.ReportSkip = func(topic string) { skipped = append(skipped, topic) }
+		l.config.Route.toEdge.Store(true)
 		body := make([]byte, 4<<20)
 		for range skipBytes/len(body) + 10 {
-			l.queue(agree.Entries{Topic: "quiet", Entries: []agree.Entry{{Body: body[:2*fairPart]}}})
-			l.queue(agree.Entries{Topic: "busy", Entries: []agree.Entry{{Body: body}}})
+			l.Queue(agree.Entries{Topic: "quiet", Entries: []agree.Entry{{Body: body[:2*fairPart]}}})
+			l.Queue(agree.Entries{Topic: "busy", Entries: []agree.Entry{{Body: body}}})
 		}
-		if d := cmp.Diff([]string{"busy"}, skipped); d != "" || l.lag() > len(body) {
-			t.Errorf("%d bytes are queued: %s", l.lag(), d)
+		if d := cmp.Diff([]string{"busy"}, skipped); d != "" || l.Pending() > len(body) {
+			t.Errorf("%d bytes are queued: %s", l.Pending(), d)
 		}
 	})
 }
 
 func TestADetourDoesNotHoldUpTheCarriersTopics(t *testing.T) {
-	l := newLink("b", wire{features: agree.SupportedFeatures()}, linkConfig{route: new(route)})
-	l.config.route.toEdge.Store(true)
+	l := New("b", Wire{Features: agree.SupportedFeatures()}, Config{Route: new(Route)})
+	l.config.Route.toEdge.Store(true)
 	for range 1000 {
-		l.queue(agree.Pass{From: "c", To: "b", Body: make([]byte, 1000)})
+		l.Queue(agree.Pass{From: "c", To: "b", Body: make([]byte, 1000)})
 	}
-	l.queue(agree.Entries{Topic: "quiet", Entries: []agree.Entry{{Body: []byte("a goal")}}})
+	l.Queue(agree.Entries{Topic: "quiet", Entries: []agree.Entry{{Body: []byte("a goal")}}})
 	first, _ := l.queues.appendFrames(l.pending, fairPart)
 	if at := bytes.Index(first, []byte("a goal")); at < 0 || at > 2*fairPart {
 		t.Errorf("the event is at byte %d of the first write's %d", at, len(first))

@@ -1,6 +1,7 @@
-package cluster
+package link
 
 import (
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -10,11 +11,11 @@ import (
 
 const (
 	// leastQueueLag is for how long a topic's message may be queued without a report.
-	leastQueueLag = pingEvery
+	leastQueueLag = PingEvery
 	// slowLinkLag is the lag from which a link is watched closely.
 	slowLinkLag = time.Second
 
-	// An edge skips a topic's events if they have waited for skipAge and maySkip agrees, or if more
+	// An edge skips a topic's events if they have waited for skipAge and MaySkip agrees, or if more
 	// than skipBytes wait on its link and the topic has at least an equal share of them.
 	// skipBytes is the largest log.
 	skipAge   = 8 * time.Second
@@ -23,30 +24,30 @@ const (
 
 // linkProof is the link's age at which the peer had written nothing that is still on its way. It needs
 // no agreement of the clocks: the peer answers a ping after it was sent, and makes its own pings at
-// least pingEvery apart. Only the link's reader writes it.
+// least PingEvery apart. Only the link's reader writes it.
 type linkProof struct{ atomic.Int64 }
 
 func (p *linkProof) noteAnswer(age, roundTrip time.Duration) {
 	p.Store(max(p.Load(), int64(age-max(roundTrip, 0))))
 }
 
-func (p *linkProof) notePing(age time.Duration) { p.Store(min(p.Load()+int64(pingEvery), int64(age))) }
+func (p *linkProof) notePing(age time.Duration) { p.Store(min(p.Load()+int64(PingEvery), int64(age))) }
 
-// inputLag returns for how long a message that the peer has written may have been on its way.
-func (l *link) inputLag() time.Duration { return time.Duration(l.age() - l.proof.Load()) }
+// InputLag returns for how long a message that the peer has written may have been on its way.
+func (l *Link) InputLag() time.Duration { return time.Duration(l.age() - l.proof.Load()) }
 
-// queuedLogs answers for the logs whose events wait on a link, as the methods of agree.Relay with the same
+// Logs answers for the logs whose events wait on a link, as the methods of agree.Relay with the same
 // names do. It is called without a lock.
-type queuedLogs interface {
-	maySkip(topic string, first uint64) bool
-	mayYield(topic string, first uint64) bool
-	reread(topic string, first uint64, last ringbuf.Position) (agree.Entries, bool)
+type Logs interface {
+	MaySkip(topic string, first uint64) bool
+	MayYield(topic string, first uint64) bool
+	Reread(topic string, first uint64, last ringbuf.Position) (agree.Entries, bool)
 }
 
-// reviewQueues decides about what has waited too long on all of a relay's links. It returns the lags of the
+// ReviewQueues decides about what has waited too long on all of a relay's links. It returns the lags of the
 // queues, by relay and topic, and whether anything is late on a link, in either direction.
-func reviewQueues(links []*link, logs queuedLogs) (queued map[string]map[string]time.Duration, isLate bool) {
-	unskipped, sharing := map[*link][]string{}, 0
+func ReviewQueues(links []*Link, logs Logs) (queued map[string]map[string]time.Duration, isLate bool) {
+	unskipped, sharing := map[*Link][]string{}, 0
 	for _, l := range links {
 		lags, topics := l.reviewQueues(logs)
 		if len(topics) > 0 {
@@ -58,7 +59,7 @@ func reviewQueues(links []*link, logs queuedLogs) (queued map[string]map[string]
 			}
 			queued[l.peer], unskipped[l] = lags, topics
 		}
-		isLate = isLate || len(lags) > 0 || l.inputLag() > slowLinkLag
+		isLate = isLate || len(lags) > 0 || l.InputLag() > slowLinkLag
 	}
 	for l, topics := range unskipped {
 		l.fitToBudget(logs, topics, lateBudget/max(1, sharing))
@@ -68,20 +69,20 @@ func reviewQueues(links []*link, logs queuedLogs) (queued map[string]map[string]
 
 // reviewQueues has overdue events skipped, or yield to the live topics. It returns the queues' lags, and
 // the topics that were worth skipping, but whose events must arrive.
-func (l *link) reviewQueues(logs queuedLogs) (lags map[string]time.Duration, unskipped []string) {
+func (l *Link) reviewQueues(logs Logs) (lags map[string]time.Duration, unskipped []string) {
 	lags, overdue := l.inspectQueues()
 	mayYield, isBoardOverdue := map[string]bool{}, false
 	for _, q := range overdue {
 		switch {
 		case !q.isWorthSkipping:
-		case !logs.maySkip(q.topic, q.first):
+		case !logs.MaySkip(q.topic, q.first):
 			unskipped = append(unskipped, q.topic)
 		case l.skipFrom(q.topic, q.first):
-			l.config.reportSkip(q.topic)
+			l.config.ReportSkip(q.topic)
 		}
-		mayYield[q.topic] = logs.mayYield(q.topic, q.first)
+		mayYield[q.topic] = logs.MayYield(q.topic, q.first)
 		if !mayYield[q.topic] && !isBoardOverdue {
-			isBoardOverdue = logs.maySkip(q.topic, q.first)
+			isBoardOverdue = logs.MaySkip(q.topic, q.first)
 		}
 	}
 	l.setBacklogs(mayYield, isBoardOverdue)
@@ -96,7 +97,7 @@ type overdueQueue struct {
 }
 
 // inspectQueues returns the queues' lags by topic, and the overdue queues.
-func (l *link) inspectQueues() (lags map[string]time.Duration, overdue []overdueQueue) {
+func (l *Link) inspectQueues() (lags map[string]time.Duration, overdue []overdueQueue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queues.byLane)+len(l.skipping) == 0 {
@@ -110,7 +111,7 @@ func (l *link) inspectQueues() (lags map[string]time.Duration, overdue []overdue
 		}
 		oldest, bytes := l.queues.droppableEvents(q)
 		isWorthSkipping := now-oldest.queued > skipAge && bytes > q.copied // else the next state would take longer than they do
-		if bytes > 0 && now-oldest.queued > overdueAfter && IsTopic(q.topic) {
+		if bytes > 0 && now-oldest.queued > overdueAfter && isTopic(q.topic) {
 			overdue = append(overdue, overdueQueue{q.topic, oldest.first, isWorthSkipping && l.canSkip(q.topic)})
 		}
 	}
@@ -121,7 +122,7 @@ func (l *link) inspectQueues() (lags map[string]time.Duration, overdue []overdue
 }
 
 // skipFrom is skip, unless the event with that sequence has been sent meanwhile.
-func (l *link) skipFrom(topic string, first uint64) bool {
+func (l *Link) skipFrom(topic string, first uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	q := l.queues.byLane[lane{topic: topic}]
@@ -134,18 +135,18 @@ func (l *link) skipFrom(topic string, first uint64) bool {
 
 // canSkip reports whether the peer can skip a log. The cluster's own logs are never skipped: they have no
 // state that could stand in for their entries.
-func (l *link) canSkip(log string) bool {
-	return IsTopic(log) && l.config.route.isToEdge() && l.wire.features&agree.FeatureSkipping != 0
+func (l *Link) canSkip(log string) bool {
+	return isTopic(log) && l.config.Route.isToEdge() && l.wire.Features&agree.FeatureSkipping != 0
 }
 
 // exceedsBound reports whether a queue must be dropped to bound the link's memory. The caller holds mu.
-func (l *link) exceedsBound(q *topicQueue) bool {
+func (l *Link) exceedsBound(q *topicQueue) bool {
 	return l.queues.bytes > skipBytes && q.bytes >= l.queues.bytes/len(l.queues.byLane)
 }
 
 // skip drops a topic's events until the protocol has told the peer, and reports whether the peer can
-// skip. If so, the caller must call reportSkip once it has released mu.
-func (l *link) skip(q *topicQueue) bool {
+// skip. If so, the caller must call ReportSkip once it has released mu.
+func (l *Link) skip(q *topicQueue) bool {
 	if !l.canSkip(q.topic) {
 		return false
 	}
@@ -156,3 +157,6 @@ func (l *link) skip(q *topicQueue) bool {
 	l.queues.drop(q.lane, agree.PriorityEvents)
 	return true
 }
+
+// isTopic is the rule of cluster.IsTopic: the cluster's own logs are named KIND:NAME.
+func isTopic(log string) bool { return !strings.Contains(log, ":") }

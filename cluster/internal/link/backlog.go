@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"container/heap"
@@ -89,7 +89,7 @@ func (qs *topicQueues) reviewTrend(q *topicQueue, now time.Duration, isBoardOver
 
 // setBacklogs says which topics' events may yield to the live topics. They do not while a state, a
 // standby's entries or an answer waits behind them.
-func (l *link) setBacklogs(mayYield map[string]bool, isBoardOverdue bool) {
+func (l *Link) setBacklogs(mayYield map[string]bool, isBoardOverdue bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	isUrgent := func(m queuedMessage) bool { return m.priority != agree.PriorityEvents }

@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"bufio"
@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"freshet/cluster/agree"
+	"freshet/cluster/internal/linktest"
 )
 
-func directLink(c net.Conn) *link {
-	s := &socket{Conn: c}
-	return newLink("peer", s.Wire(s, new(bufio.Reader)), linkConfig{})
+func directLink(c net.Conn) *Link {
+	s := &Socket{Conn: c}
+	return New("peer", s.Wire(s, new(bufio.Reader)), Config{})
 }
 
 // A sender writes by itself until the socket is full, and never waits. The writer goes on from there.
@@ -33,22 +34,22 @@ func TestDirectWrites(t *testing.T) {
 	must(t, err)
 	must(t, near.(*net.TCPConn).SetWriteBuffer(64<<10))
 	a, b := directLink(near), directLink(far)
-	defer a.end(io.EOF)
-	defer b.end(io.EOF)
+	defer a.End(io.EOF)
+	defer b.End(io.EOF)
 
 	body, sent := bytes.Repeat([]byte("x"), 5001), uint64(0)
 	send := func() {
 		sent++
-		a.queue(agree.Entries{Topic: "t", Entries: []agree.Entry{{Body: body}}, Visible: sent})
-		a.flush()
+		a.Queue(agree.Entries{Topic: "t", Entries: []agree.Entry{{Body: body}}, Visible: sent})
+		a.Flush()
 	}
-	if send(); a.lag() != 0 {
-		t.Fatalf("%d bytes wait for the writer of an idle link", a.lag())
+	if send(); a.Pending() != 0 {
+		t.Fatalf("%d bytes wait for the writer of an idle link", a.Pending())
 	}
-	for a.lag() < 1<<20 {
+	for a.Pending() < 1<<20 {
 		send()
 	}
-	if unsent := len(a.wire.socket.unsent); unsent == 0 || unsent > batchSize {
+	if unsent := len(a.wire.Socket.unsent); unsent == 0 || unsent > batchSize {
 		t.Errorf("the socket holds %d bytes", unsent)
 	}
 
@@ -66,7 +67,7 @@ func TestDirectWrites(t *testing.T) {
 			t.Fatalf("message %d came in place of %d", m.Visible, want)
 		}
 	}
-	a.end(errSilent)
+	a.End(ErrSilent)
 	if _, open := <-got; open {
 		t.Error("a message came twice")
 	}
@@ -77,15 +78,15 @@ func TestStalledSocket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		go func() {
-			for err := error(nil); err == nil; time.Sleep(pingEvery) {
+			for err := error(nil); err == nil; time.Sleep(PingEvery) {
 				_, err = far.Write(appendPing(nil, 0))
 			}
 		}()
 		began := time.Now()
-		if err := directLink(near).run(t.Context(), nil); !errors.Is(err, errSlow) || time.Since(began) != maxStall {
+		if err := directLink(near).Run(t.Context(), nil); !errors.Is(err, errSlow) || time.Since(began) != maxStall {
 			t.Errorf("ended after %v: %v", time.Since(began), err)
 		}
-		time.Sleep(2 * pingEvery)
+		time.Sleep(2 * PingEvery)
 	})
 }
 
@@ -103,13 +104,13 @@ func TestWhatIsCompressed(t *testing.T) {
 		{name: "distant", roundTrips: []time.Duration{40 * time.Millisecond}, events: 4, compressed: true},
 	} {
 		now := time.Now()
-		w := wire{Writer: io.Discard, flush: func() error { return nil }, compress: true}
-		l := newLink("b", w, linkConfig{route: new(route), now: func() time.Time { return now }})
-		l.config.route.otherRegion.Store(x.otherRegion)
+		w := Wire{Writer: io.Discard, Flush: func() error { return nil }, Compress: true}
+		l := New("b", w, Config{Route: new(Route), Now: func() time.Time { return now }})
+		l.config.Route.otherRegion.Store(x.otherRegion)
 		for _, d := range x.roundTrips {
 			l.handlePing(-now.Add(-d).UnixNano())
 		}
-		frames, _ := sampleFrames(x.events)
+		frames, _ := linktest.Frames(x.events)
 		l.pending = bytes.Join(frames, nil)
 		must(t, l.writeQueued(new(progress)))
 		if sent, text := l.sent.Load(), l.sentText.Load(); sent < text != x.compressed {

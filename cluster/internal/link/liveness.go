@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"slices"
@@ -10,28 +10,28 @@ import (
 // instant, and nothing polls while they are healthy.
 
 const (
-	pingOverdue  = maxSilence / 2 // without a ping; then silence is checked every silenceCheck
+	pingOverdue  = MaxSilence / 2 // without a ping; then silence is checked every silenceCheck
 	silenceCheck = 100 * time.Millisecond
-	maxRoundTrip = 600 * time.Millisecond // a longer measurement shows a stall, not distance
+	MaxRoundTrip = 600 * time.Millisecond // a longer measurement shows a stall, not distance
 	maxExcuses   = 5                      // so many stalls of this process excuse a silence; see silenceLeft
 )
 
-// untilPing returns the time to the next multiple of pingEvery on the wall clock. Nearby relays with
+// UntilPing returns the time to the next multiple of PingEvery on the wall clock. Nearby relays with
 // synchronized clocks therefore also receive their pings together. Correctness does not depend on it.
-func untilPing() time.Duration {
+func UntilPing() time.Duration {
 	now := time.Now()
-	return now.Truncate(pingEvery).Add(pingEvery).Sub(now)
+	return now.Truncate(PingEvery).Add(PingEvery).Sub(now)
 }
 
 // age returns the nanoseconds since the link began. Unlike Unix time it does not jump when the wall
 // clock is set, which would hide a dead link or end a live one.
-func (l *link) age() int64 { return int64(time.Since(l.began)) }
+func (l *Link) age() int64 { return int64(time.Since(l.began)) }
 
 // heardAt returns when the last byte came, with a monotonic reading.
-func (l *link) heardAt() time.Time { return l.began.Add(time.Duration(l.lastHeard.Load())) }
+func (l *Link) heardAt() time.Time { return l.began.Add(time.Duration(l.lastHeard.Load())) }
 
 // watchSilence ends the link when nothing was heard for its silenceLimit.
-func (l *link) watchSilence() {
+func (l *Link) watchSilence() {
 	defer l.overdue.Stop()
 	var stalls excuses
 	for {
@@ -41,7 +41,7 @@ func (l *link) watchSilence() {
 		case due := <-l.overdue.C:
 			left := l.silenceLeft(due, &stalls)
 			if left <= 0 {
-				l.end(errSilent)
+				l.End(ErrSilent)
 				return
 			}
 			l.overdue.Reset(min(left, silenceCheck))
@@ -58,9 +58,9 @@ type excuses struct {
 // silenceLeft returns how much longer the link may be silent, at a check that was due at the given time.
 // Bytes may be waiting unread, because this process was stopped or receive is slow. But a process that
 // stalls every second would have read them in between, and must not keep a dead link for ever.
-func (l *link) silenceLeft(due time.Time, stalls *excuses) time.Duration {
+func (l *Link) silenceLeft(due time.Time, stalls *excuses) time.Duration {
 	now, isExcused := time.Now(), l.handling.Load()
-	if now.Sub(due) > pingEvery {
+	if now.Sub(due) > PingEvery {
 		if received := l.received.Load(); received != stalls.received {
 			*stalls = excuses{received: received}
 		}
@@ -99,18 +99,18 @@ type pingTimes struct {
 }
 
 // notePing is called by the link's reader.
-func (l *link) notePing() {
+func (l *Link) notePing() {
 	now := time.Since(l.began)
-	if now-time.Duration(l.pings.last.Load()) > maxSilence {
-		l.pings.trusted.Store(int64(now + pingEvery))
+	if now-time.Duration(l.pings.last.Load()) > MaxSilence {
+		l.pings.trusted.Store(int64(now + PingEvery))
 	}
 	l.pings.last.Store(int64(now))
 }
 
-// isPrompt reports whether the pings show that the link delivers without delay.
-func (l *link) isPrompt() bool {
+// IsPrompt reports whether the pings show that the link delivers without delay.
+func (l *Link) IsPrompt() bool {
 	last := time.Duration(l.pings.last.Load())
-	isRecent := time.Since(l.began)-last <= maxSilence
+	isRecent := time.Since(l.began)-last <= MaxSilence
 	isTrusted := last >= time.Duration(l.pings.trusted.Load())
 	return isRecent && isTrusted && time.Duration(l.delay.Load()) <= maxPromptRoundTrip
 }

@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"bufio"
@@ -14,7 +14,7 @@ import (
 	"github.com/klauspost/compress/flate"
 	"pgregory.net/rapid"
 
-	"freshet/cluster/agree"
+	"freshet/cluster/internal/linktest"
 )
 
 // Whatever is written can be read at once, whichever compressor was used.
@@ -76,7 +76,7 @@ func TestDeflater(t *testing.T) {
 
 // A link without a compressor of its own, too, refers to text that it has sent before.
 func TestDictionary(t *testing.T) {
-	frames, _ := sampleFrames(2)
+	frames, _ := linktest.Frames(2)
 	for _, shared := range []*compressorPool{nil, {}} {
 		var wire bytes.Buffer
 		d := &deflater{w: &wire, pool: shared}
@@ -188,39 +188,10 @@ func FuzzInflater(f *testing.F) {
 	})
 }
 
-// sampleFrames returns frames with events like those of a stock ticker, a news feed and a football match.
-func sampleFrames(n int) (frames [][]byte, size int) {
-	rnd := rand.New(rand.NewPCG(7, 7))
-	pick := func(of ...string) string { return of[rnd.IntN(len(of))] }
-	for i := range n {
-		topic := rnd.IntN(200)
-		var body []byte
-		switch topic % 7 {
-		default:
-			bid := 100 + float64(topic) + rnd.NormFloat64()/4
-			body = fmt.Appendf(nil, "data: {\"bid\":%.2f,\"ask\":%.2f}\n", bid, bid+0.01*float64(1+rnd.IntN(5)))
-		case 4, 5:
-			body = fmt.Appendf(nil, "event: trade\ndata: {\"symbol\":\"SYM%d\",\"side\":%q,\"price\":%.2f,\"size\":%d,\"n\":%d}\n",
-				topic, pick("buy", "sell"), 189+rnd.NormFloat64()/4, 10*(1+rnd.IntN(40)), 10000+rnd.IntN(90000))
-		case 6:
-			body = fmt.Appendf(nil, "event: incident\ndata: {\"match\":\"match-%d\",\"minute\":%d,\"second\":%d,\"kind\":%q,\"team\":%q,"+
-				"\"player\":%d,\"possession\":%d,\"x\":%.1f,\"y\":%.1f}\n", topic, i/120%90, i%60, pick("shot", "corner", "foul", "throw-in", "offside"),
-				pick("Northport", "Ashvale"), 1+rnd.IntN(23), 40+rnd.IntN(20), 105*rnd.Float64(), 68*rnd.Float64())
-		}
-		e := agree.Entry{Key: agree.KeyOf(fmt.Sprint("relay and topic ", topic)), Number: uint64(i/200 + 1), Commit: 1_790_000_000_000 + int64(i), Body: body}
-		e.Epoch, e.Seq = 1_790_000_000<<16|4711, uint64(i/200+1)
-		l := &link{wake: make(chan struct{}, 1)}
-		l.send(agree.Entries{Topic: agree.Topic(fmt.Sprint("prices/sym-", topic)), Entries: []agree.Entry{e}, Visible: e.Seq})
-		frames = append(frames, l.pending)
-		size += len(l.pending)
-	}
-	return frames, size
-}
-
 // BenchmarkLinkDeflate measures how much space and time events take on a link, by how many are written at once, with and without a
 // compressor's memory. The factor compares with uncompressed frames of the same run.
 func BenchmarkLinkDeflate(b *testing.B) {
-	frames, plain := sampleFrames(5000)
+	frames, plain := linktest.Frames(5000)
 	for _, kind := range []string{"compressor", "primed"} {
 		for _, together := range []int{1, 4, 16, 64} {
 			b.Run(fmt.Sprintf("%s/events=%d", kind, together), func(b *testing.B) {

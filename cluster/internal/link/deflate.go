@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"bufio"
@@ -22,7 +22,7 @@ import (
 //     compressed groups before. So each direction is one deflate stream, and an event is compressed by its likeness to earlier ones of
 //     any topic.
 //
-// The sender chooses for each group. It compresses everything between regions, and elsewhere only batches (link.far, batchSize).
+// The sender chooses for each group. It compresses everything between regions, and elsewhere only batches (Link.far, batchSize).
 //
 // A compressor with memory compresses best, but takes a megabyte. So there are at most maxCompressors, and a link has one only while it
 // is busy. Other links compress without memory, with the last text as a dictionary. BenchmarkLinkDeflate shows what each costs. The
@@ -76,7 +76,7 @@ func (c *compressorPool) put(w *flate.Writer) {
 	c.free = append(c.free, w)
 }
 
-// deflater compresses what is written to a link. It is guarded by link.out.
+// deflater compresses what is written to a link. It is guarded by Link.out.
 type deflater struct {
 	w          io.Writer
 	pool       *compressorPool // nil: never use a compressor with memory

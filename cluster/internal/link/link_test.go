@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"bytes"
@@ -18,17 +18,24 @@ import (
 )
 
 // pipes returns the two ends of a wire.
-func pipes() (wire, wire) {
+func pipes() (Wire, Wire) {
 	a, b := net.Pipe()
-	make := func(c net.Conn) wire {
-		return wire{Reader: c, Writer: c, flush: func() error { return nil }, close: func() { c.Close() }}
+	make := func(c net.Conn) Wire {
+		return Wire{Reader: c, Writer: c, Flush: func() error { return nil }, Close: func() { c.Close() }}
 	}
 	return make(a), make(b)
 }
 
-func (l *link) send(m agree.Message) {
-	if l.queue(m) {
-		l.flush()
+func (l *Link) send(m agree.Message) {
+	if l.Queue(m) {
+		l.Flush()
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -43,12 +50,12 @@ func each(receive func(agree.Message)) func([]agree.Message) {
 func TestLinkDelivers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wa, wb := pipes()
-		a, b := newLink("b", wa, linkConfig{}), newLink("a", wb, linkConfig{})
+		a, b := New("b", wa, Config{}), New("a", wb, Config{})
 		var got []agree.Message
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 2)
-		go func() { ended <- a.run(ctx, func([]agree.Message) {}) }()
-		go func() { ended <- b.run(ctx, func(batch []agree.Message) { got = append(got, batch...) }) }()
+		go func() { ended <- a.Run(ctx, func([]agree.Message) {}) }()
+		go func() { ended <- b.Run(ctx, func(batch []agree.Message) { got = append(got, batch...) }) }()
 		var want []agree.Message
 		for i := range 100 {
 			m := agree.Ack{Topic: "t", Epoch: uint64(i), Mark: uint64(i * i)}
@@ -78,8 +85,8 @@ func TestLinkSilence(t *testing.T) {
 		wa, wb := pipes()
 		go io.Copy(io.Discard, wb)
 		began := time.Now()
-		err := newLink("b", wa, linkConfig{}).run(t.Context(), func([]agree.Message) {})
-		if lasted := time.Since(began); !errors.Is(err, errSilent) || lasted < maxSilence || lasted > maxSilence+2*pingEvery {
+		err := New("b", wa, Config{}).Run(t.Context(), func([]agree.Message) {})
+		if lasted := time.Since(began); !errors.Is(err, ErrSilent) || lasted < MaxSilence || lasted > MaxSilence+2*PingEvery {
 			t.Errorf("ended after %v: %v", lasted, err)
 		}
 	})
@@ -90,17 +97,17 @@ func TestLinkSlow(t *testing.T) {
 	for _, takes := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			wa, wb := pipes()
-			l := newLink("b", wa, linkConfig{})
+			l := New("b", wa, Config{})
 			ctx, cancel := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
-			go func() { ended <- l.run(ctx, func([]agree.Message) {}) }()
+			go func() { ended <- l.Run(ctx, func([]agree.Message) {}) }()
 			var peer sync.WaitGroup
 			peer.Go(func() { // it lives
 				for {
 					if _, err := wb.Write(appendPing(nil, 1)); err != nil {
 						return
 					}
-					time.Sleep(pingEvery)
+					time.Sleep(PingEvery)
 				}
 			})
 			if takes {
@@ -109,7 +116,7 @@ func TestLinkSlow(t *testing.T) {
 						if _, err := io.CopyN(io.Discard, wb, 1<<20); err != nil {
 							return
 						}
-						time.Sleep(maxSilence / 2)
+						time.Sleep(MaxSilence / 2)
 					}
 				})
 			}
@@ -117,17 +124,17 @@ func TestLinkSlow(t *testing.T) {
 			for range 2*maxPending>>20 + 8 {
 				l.send(m)
 			}
-			time.Sleep(2 * maxSilence)
+			time.Sleep(2 * MaxSilence)
 			l.send(m)
 			if takes {
-				time.Sleep(5 * maxSilence)
+				time.Sleep(5 * MaxSilence)
 				cancel()
 			}
 			if err := <-ended; errors.Is(err, errSlow) == takes {
 				t.Errorf("takes: %t; ended: %v", takes, err)
 			}
 			cancel()
-			wb.close()
+			wb.Close()
 			peer.Wait()
 		})
 	}
@@ -136,14 +143,14 @@ func TestLinkSlow(t *testing.T) {
 func FuzzLinkRead(f *testing.F) {
 	wa, wb := pipes()
 	_ = wb
-	l := newLink("b", wa, linkConfig{})
+	l := New("b", wa, Config{})
 	l.send(agree.Reset{Topic: "t"})
 	f.Add(l.pending)
 	f.Add(appendPing(nil, 12345))
 	f.Add(appendPing(nil, -12345))
 	f.Add([]byte{0x7f, 0xff, 0xff, 0xff, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		l := newLink("b", wire{Reader: bytes.NewReader(b), Writer: io.Discard}, linkConfig{})
+		l := New("b", Wire{Reader: bytes.NewReader(b), Writer: io.Discard}, Config{})
 		if err := l.read(func([]agree.Message) {}); err == nil {
 			t.Error("a stream that ends is no error")
 		}
@@ -154,14 +161,14 @@ func FuzzLinkRead(f *testing.F) {
 func TestLinkBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wa, wb := pipes()
-		a, b := newLink("b", wa, linkConfig{}), newLink("a", wb, linkConfig{})
+		a, b := New("b", wa, Config{}), New("a", wb, Config{})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 2)
 		taken := make(chan struct{}, 1)
-		go func() { ended <- a.run(ctx, func([]agree.Message) {}) }()
+		go func() { ended <- a.Run(ctx, func([]agree.Message) {}) }()
 		go func() {
-			ended <- b.run(ctx, func([]agree.Message) {
-				time.Sleep(3 * maxSilence)
+			ended <- b.Run(ctx, func([]agree.Message) {
+				time.Sleep(3 * MaxSilence)
 				taken <- struct{}{}
 			})
 		}()
@@ -184,7 +191,7 @@ func TestLinkBusy(t *testing.T) {
 func TestLinkSilenceBetweenStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wa, _ := pipes()
-		l := newLink("b", wa, linkConfig{})
+		l := New("b", wa, Config{})
 		var stalls excuses
 		outlastsStall := func() bool {
 			due := time.Now()
@@ -208,8 +215,8 @@ func TestLinkSilenceBetweenStalls(t *testing.T) {
 // What is sent on a link that has ended is not kept.
 func TestLinkClosed(t *testing.T) {
 	wa, _ := pipes()
-	l := newLink("b", wa, linkConfig{})
-	l.end(errSlow)
+	l := New("b", wa, Config{})
+	l.End(errSlow)
 	l.send(agree.Ack{Topic: "t"})
 	if len(l.pending) != 0 {
 		t.Errorf("%d bytes wait for nobody", len(l.pending))
@@ -229,8 +236,8 @@ func TestLinkSilenceAfterMessagesWithoutPings(t *testing.T) {
 			}
 		}()
 		began := time.Now()
-		err := newLink("b", wa, linkConfig{}).run(t.Context(), func([]agree.Message) {})
-		if lasted := time.Since(began); !errors.Is(err, errSilent) || lasted != messages*pause+maxSilence {
+		err := New("b", wa, Config{}).Run(t.Context(), func([]agree.Message) {})
+		if lasted := time.Since(began); !errors.Is(err, ErrSilent) || lasted != messages*pause+MaxSilence {
 			t.Errorf("ended after %v: %v", lasted, err)
 		}
 	})
@@ -243,9 +250,9 @@ func TestLinkBacklogIsNoSkew(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w, _ := pipes()
 			reported := false
-			l := newLink("b", w, linkConfig{now: time.Now, reportSkew: func(time.Duration) { reported = true }})
+			l := New("b", w, Config{Now: time.Now, ReportSkew: func(time.Duration) { reported = true }})
 			answered := time.Now()
-			time.Sleep(echoEvery * pingEvery)
+			time.Sleep(EchoEvery * PingEvery)
 			peerClock := time.Now().Add(c.skew).UnixNano()
 			time.Sleep(c.backlog)
 			l.handlePing(-answered.UnixNano())
@@ -261,14 +268,14 @@ func TestLinkBacklogIsNoSkew(t *testing.T) {
 func TestPingAfterASilenceProvesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := pipes()
-		l := newLink("b", w, linkConfig{})
+		l := New("b", w, Config{})
 		for i, step := range []struct {
 			after    time.Duration
 			isPrompt bool
-		}{{pingEvery, true}, {2 * maxSilence, false}, {0, false}, {pingEvery, true}} {
+		}{{PingEvery, true}, {2 * MaxSilence, false}, {0, false}, {PingEvery, true}} {
 			time.Sleep(step.after)
 			l.notePing()
-			if got := l.isPrompt(); got != step.isPrompt {
+			if got := l.IsPrompt(); got != step.isPrompt {
 				t.Errorf("ping %d, after %v: the link is prompt: %v, want %v", i+1, step.after, got, step.isPrompt)
 			}
 		}

@@ -1,27 +1,27 @@
-package cluster
+package link
 
 import (
 	"sync/atomic"
 	"time"
 )
 
-// traffic is a number of bytes, without the framing of TLS and HTTP/2.
-type traffic struct {
+// Traffic is a number of bytes, without the framing of TLS and HTTP/2.
+type Traffic struct {
 	Received, Sent uint64 // compressed
 	SentText       uint64 // before compression
 }
 
 type counters struct{ received, sent, sentText atomic.Uint64 }
 
-func (c *counters) load() traffic {
-	return traffic{Received: c.received.Load(), Sent: c.sent.Load(), SentText: c.sentText.Load()}
+func (c *counters) load() Traffic {
+	return Traffic{Received: c.received.Load(), Sent: c.sent.Load(), SentText: c.sentText.Load()}
 }
 
 // Traffic returns the sum of all links, those that ended included.
-func (s *linkShared) Traffic() traffic { return s.load() }
+func (s *Shared) Traffic() Traffic { return s.load() }
 
-// linkState is what a link has measured.
-type linkState struct {
+// Status is what a link has measured.
+type Status struct {
 	Peer       string
 	HasEdge    bool // at either end
 	Began      time.Time
@@ -32,14 +32,14 @@ type linkState struct {
 	Shortest   time.Duration // the least so far
 	Ahead      time.Duration // the peer's clock minus this one's, less the time that its ping took
 	Congestion string        // the TCP algorithm with which this side sends; "": not known
-	traffic
+	Traffic
 }
 
 // Status takes no lock and does not allocate, so the protocol may ask in every step.
-func (l *link) Status() linkState {
-	return linkState{
+func (l *Link) Status() Status {
+	return Status{
 		Peer:       l.peer,
-		HasEdge:    l.config.route.hasEdge(),
+		HasEdge:    l.config.Route.hasEdge(),
 		Began:      l.began,
 		Heard:      l.heardAt(),
 		IsMeasured: l.measured.Load(), // before the round trips, which the reader stores first
@@ -48,9 +48,9 @@ func (l *link) Status() linkState {
 		Shortest:   time.Duration(l.shortest.Load()),
 		Ahead:      time.Duration(l.ahead.Load()),
 		Congestion: l.congestionControl(),
-		traffic:    l.load(),
+		Traffic:    l.load(),
 	}
 }
 
 // Wire returns the link's wire. Only the link may read and write it.
-func (l *link) Wire() wire { return l.wire }
+func (l *Link) Wire() Wire { return l.wire }

@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"cmp"
@@ -39,22 +39,22 @@ func eventRangeOf(m agree.Message) eventRange {
 }
 
 // fitToBudget keeps the text of only the next messages of the late topics, and of all messages of the others.
-func (l *link) fitToBudget(logs queuedLogs, late []string, budget int) {
+func (l *Link) fitToBudget(logs Logs, late []string, budget int) {
 	for topic, ranges := range l.releaseBeyond(late, budget) {
 		texts := map[eventRange][]byte{}
 		for _, events := range ranges {
 			texts[events] = nil
-			if m, ok := logs.reread(topic, events.first, events.last); ok {
-				texts[events] = agree.AppendMessageFor(nil, m, l.wire.protocol)
+			if m, ok := logs.Reread(topic, events.first, events.last); ok {
+				texts[events] = agree.AppendMessageFor(nil, m, l.wire.Protocol)
 			}
 		}
 		l.refill(topic, texts)
-		l.wakeWriter()
+		l.WakeWriter()
 	}
 }
 
 // releaseBeyond divides the budget among the late topics, and returns the messages to reread, by topic.
-func (l *link) releaseBeyond(late []string, budget int) map[string][]eventRange {
+func (l *Link) releaseBeyond(late []string, budget int) map[string][]eventRange {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	shares := l.queues.divide(late, budget)
@@ -133,7 +133,7 @@ func (m queuedMessage) canJoin(next queuedMessage) bool {
 }
 
 // refill gives released messages their texts back. A nil text says that the log no longer has the events.
-func (l *link) refill(topic string, texts map[eventRange][]byte) {
+func (l *Link) refill(topic string, texts map[eventRange][]byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	q := l.queues.byLane[lane{topic: topic}]
@@ -161,8 +161,8 @@ func (l *link) refill(topic string, texts map[eventRange][]byte) {
 
 // resetFollower replaces a topic's events by a Reset that is as late. The peer then asks again with what it
 // has, and so gets all that the log retains. The caller holds mu.
-func (l *link) resetFollower(own lane, queued time.Duration) {
+func (l *Link) resetFollower(own lane, queued time.Duration) {
 	l.queues.drop(own, agree.PriorityEvents)
-	text := agree.AppendMessageFor(nil, agree.Reset{Topic: agree.Topic(own.topic)}, l.wire.protocol)
+	text := agree.AppendMessageFor(nil, agree.Reset{Topic: agree.Topic(own.topic)}, l.wire.Protocol)
 	l.queues.add(own, queuedMessage{text: text, priority: agree.PriorityProtocol, queued: queued})
 }

@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"bytes"
@@ -18,10 +18,10 @@ type fakeLogs struct {
 	entries map[string][]agree.Entry
 }
 
-func (f *fakeLogs) maySkip(string, uint64) bool  { return f.hasKeys }
-func (f *fakeLogs) mayYield(string, uint64) bool { return !f.hasKeys }
+func (f *fakeLogs) MaySkip(string, uint64) bool  { return f.hasKeys }
+func (f *fakeLogs) MayYield(string, uint64) bool { return !f.hasKeys }
 
-func (f *fakeLogs) reread(topic string, first uint64, last ringbuf.Position) (agree.Entries, bool) {
+func (f *fakeLogs) Reread(topic string, first uint64, last ringbuf.Position) (agree.Entries, bool) {
 	if f.entries[topic] == nil {
 		return agree.Entries{}, false
 	}
@@ -32,13 +32,13 @@ func (f *fakeLogs) reread(topic string, first uint64, last ringbuf.Position) (ag
 func (f *fakeLogs) commit(topic string, body []byte) agree.Entries {
 	at := ringbuf.Position{Epoch: 1, Seq: uint64(len(f.entries[topic]) + 1)}
 	f.entries[topic] = append(f.entries[topic], agree.Entry{Position: at, Body: body})
-	m, _ := f.reread(topic, at.Seq, at)
+	m, _ := f.Reread(topic, at.Seq, at)
 	return m
 }
 
-func newEdgeLink(peer string) *link {
-	l := newLink(peer, wire{features: agree.SupportedFeatures()}, linkConfig{route: new(route)})
-	l.config.route.toEdge.Store(true)
+func newEdgeLink(peer string) *Link {
+	l := New(peer, Wire{Features: agree.SupportedFeatures()}, Config{Route: new(Route)})
+	l.config.Route.toEdge.Store(true)
 	return l
 }
 
@@ -56,15 +56,15 @@ func TestLateEventsFitTheBudgetAndAllArrive(t *testing.T) {
 					size = len(body)
 				}
 				m := logs.commit(topic, body[:size])
-				l.queue(m)
+				l.Queue(m)
 				want[topic] = append(want[topic], m.Visible)
 				if i%70 == 0 {
-					l.queue(agree.Unfollow{Topic: m.Topic})
+					l.Queue(agree.Unfollow{Topic: m.Topic})
 					want[topic] = append(want[topic], 0)
 				}
 			}
 			delete(logs.entries, "t0")
-			time.Sleep(skipAge + pingEvery)
+			time.Sleep(skipAge + PingEvery)
 			frames := l.pending
 			for reviews := 0; len(l.queues.byLane) > 0; reviews++ {
 				lags, late := l.reviewQueues(logs)
@@ -82,7 +82,7 @@ func TestLateEventsFitTheBudgetAndAllArrive(t *testing.T) {
 				}
 			}
 			var resets []agree.Reset
-			_ = newLink("a", wire{Reader: bytes.NewReader(frames)}, linkConfig{}).read(each(func(m agree.Message) {
+			_ = New("a", Wire{Reader: bytes.NewReader(frames)}, Config{}).read(each(func(m agree.Message) {
 				switch m := m.(type) {
 				case agree.Reset:
 					resets = append(resets, m)

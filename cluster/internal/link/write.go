@@ -1,4 +1,4 @@
-package cluster
+package link
 
 import (
 	"bytes"
@@ -10,8 +10,8 @@ import (
 	"freshet/cluster/agree"
 )
 
-// linkOutput is the state of writing.
-type linkOutput struct {
+// output is the state of writing.
+type output struct {
 	sync.Mutex // guards what follows. Senders only try to lock it: the writer holds it while it waits for the peer
 	deflater   deflater
 	frames     []byte // being written; changes places with pending
@@ -22,7 +22,7 @@ type linkOutput struct {
 }
 
 // wireWriter counts bytes, and notes when the peer last accepted some.
-type wireWriter struct{ l *link }
+type wireWriter struct{ l *Link }
 
 func (w wireWriter) Write(b []byte) (int, error) {
 	written := 0
@@ -30,9 +30,9 @@ func (w wireWriter) Write(b []byte) (int, error) {
 		n, err := w.l.wire.Write(b[written:min(written+writeSize, len(b))])
 		written += n
 		w.l.sent.Add(uint64(n))
-		w.l.config.shared.sent.Add(uint64(n))
+		w.l.config.Shared.sent.Add(uint64(n))
 		if err == nil && w.l.out.mayBlock {
-			err = w.l.wire.flush()
+			err = w.l.wire.Flush()
 			w.l.lastTaken.Store(w.l.age())
 		}
 		if err != nil {
@@ -42,10 +42,10 @@ func (w wireWriter) Write(b []byte) (int, error) {
 	return written, nil
 }
 
-// queue queues a message and never blocks. It is not called concurrently. If too much is queued, the link ends. If it returns true, the
-// caller must call flush or wakeWriter; otherwise somebody else will.
-func (l *link) queue(m agree.Message) (first bool) {
-	text := agree.AppendMessageFor(l.text[:0], m, l.wire.protocol) // without mu: a long message takes a while, and pings must go out
+// Queue queues a message and never blocks. It is not called concurrently. If too much is queued, the link ends. If it returns true, the
+// caller must call Flush or WakeWriter; otherwise somebody else will.
+func (l *Link) Queue(m agree.Message) (first bool) {
+	text := agree.AppendMessageFor(l.text[:0], m, l.wire.Protocol) // without mu: a long message takes a while, and pings must go out
 	if len(text) == 0 {
 		return false
 	}
@@ -67,20 +67,20 @@ func (l *link) queue(m agree.Message) (first bool) {
 	slow := queued > maxBacklog || queued > maxPending && l.age()-l.lastTaken.Load() > int64(l.silenceLimit())
 	l.mu.Unlock()
 	if skips {
-		l.config.reportSkip(m.About())
+		l.config.ReportSkip(m.About())
 	}
 	switch {
 	case len(text) > maxMessage:
-		l.end(errTooLong)
+		l.End(errTooLong)
 	case slow:
-		l.end(errSlow)
+		l.End(errSlow)
 	}
 	return first
 }
 
 // place puts a message's text where its priority and the link's backlog demand. skips is the result of
 // skip. The caller holds mu.
-func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
+func (l *Link) place(m agree.Message, text []byte) (isKept, skips bool) {
 	priority := agree.PriorityOf(m)
 	own := lane{m.About(), priority == agree.PriorityBackfill}
 	queued := time.Duration(l.age())
@@ -102,7 +102,7 @@ func (l *link) place(m agree.Message, text []byte) (isKept, skips bool) {
 		return false, false
 	case agree.PriorityProtocol:
 		_, isDetoured := m.(agree.Pass) // all detours are one queue, which cannot skip
-		takesTurns = isDetoured && exceedsTurn && l.config.route.isToEdge()
+		takesTurns = isDetoured && exceedsTurn && l.config.Route.isToEdge()
 	case agree.PriorityBackfill:
 		takesTurns = true
 	case agree.PriorityCopy:
@@ -129,10 +129,10 @@ func appendFrame(frames, text []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(frames, uint32(len(text))), text...)
 }
 
-// flush sends the queued frames, or has the writer do so. It never blocks.
-func (l *link) flush() {
-	if s := l.wire.socket; s == nil || s.raw == nil || !l.out.TryLock() {
-		l.wakeWriter()
+// Flush sends the queued frames, or has the writer do so. It never blocks.
+func (l *Link) Flush() {
+	if s := l.wire.Socket; s == nil || s.raw == nil || !l.out.TryLock() {
+		l.WakeWriter()
 		return
 	}
 	defer l.out.Unlock()
@@ -143,21 +143,21 @@ func (l *link) flush() {
 	}
 	l.mu.Unlock()
 	if !small {
-		l.wakeWriter()
+		l.WakeWriter()
 	} else if err := l.writeFrames(); err != nil {
-		l.end(err)
-	} else if l.wire.socket.tryFlush() {
+		l.End(err)
+	} else if l.wire.Socket.tryFlush() {
 		l.writing.Store(0)
 	} else {
-		l.wakeWriter()
+		l.WakeWriter()
 	}
 }
 
 // writeFrames writes out.frames. The caller holds out, and clears writing once they have left.
-func (l *link) writeFrames() (err error) {
+func (l *Link) writeFrames() (err error) {
 	frames := l.out.frames
 	l.writing.Add(int64(len(frames)))
-	if l.wire.compress {
+	if l.wire.Compress {
 		l.out.deflater.store = len(frames) < batchSize && !l.far()
 		_, err = l.out.deflater.Write(frames)
 	} else {
@@ -167,7 +167,7 @@ func (l *link) writeFrames() (err error) {
 		return fmt.Errorf("link: write: %w", err)
 	}
 	l.sentText.Add(uint64(len(frames)))
-	l.config.shared.sentText.Add(uint64(len(frames)))
+	l.config.Shared.sentText.Add(uint64(len(frames)))
 	if cap(frames) > 1<<20 {
 		l.out.frames = nil // free a large buffer
 	}
@@ -176,33 +176,33 @@ func (l *link) writeFrames() (err error) {
 
 // far reports whether the peer is in another region, by its label or by its distance. Traffic to
 // there costs more than compressing single messages does.
-func (l *link) far() bool {
-	return l.config.route.leavesRegion() || l.measured.Load() && !l.near.Load()
+func (l *Link) far() bool {
+	return l.config.Route.leavesRegion() || l.measured.Load() && !l.near.Load()
 }
 
-// lag returns how many bytes are queued for the peer, before compression.
-func (l *link) lag() int {
+// Pending returns how many bytes are queued for the peer, before compression.
+func (l *Link) Pending() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.pending) + l.queues.bytes + int(l.writing.Load())
 }
 
-// wakeWriter has the link's own goroutine send what is queued. It never blocks.
-func (l *link) wakeWriter() {
+// WakeWriter has the link's own goroutine send what is queued. It never blocks.
+func (l *Link) WakeWriter() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (l *link) write() error {
-	ping, pings := time.NewTimer(untilPing()), 0
+func (l *Link) write() error {
+	ping, pings := time.NewTimer(UntilPing()), 0
 	defer ping.Stop()
 	defer func() {
 		l.out.Lock()
 		defer l.out.Unlock()
 		l.out.deflater.release()
-		l.out.deflater.pool = nil // a sender may still be on its way to flush
+		l.out.deflater.pool = nil // a sender may still be on its way to Flush
 	}()
 	var sending progress
 	for {
@@ -211,17 +211,17 @@ func (l *link) write() error {
 			return nil
 		case <-l.wake:
 		case now := <-ping.C:
-			ping.Reset(untilPing())
+			ping.Reset(UntilPing())
 			l.out.Lock()
 			l.out.deflater.releaseIdle(now)
-			if s := l.wire.socket; s != nil {
+			if s := l.wire.Socket; s != nil {
 				s.releaseIdle()
 			}
 			l.tuneSocket()
 			l.out.Unlock()
 			clock := int64(0)
-			if pings%echoEvery == 0 || l.inputLag() > slowLinkLag { // a busy peer leaves pings out
-				clock = l.config.now().UnixNano()
+			if pings%EchoEvery == 0 || l.InputLag() > slowLinkLag { // a busy peer leaves pings out
+				clock = l.config.Now().UnixNano()
 			}
 			pings++
 			l.mu.Lock()
@@ -235,7 +235,7 @@ func (l *link) write() error {
 }
 
 // writeQueued sends what a sender has left over, the queued frames, and one turn of the topics' queues.
-func (l *link) writeQueued(sending *progress) error {
+func (l *Link) writeQueued(sending *progress) error {
 	l.out.Lock()
 	defer l.out.Unlock()
 	l.out.mayBlock = true
@@ -252,20 +252,20 @@ func (l *link) writeQueued(sending *progress) error {
 	more := l.queues.canSend()
 	l.mu.Unlock()
 	if more {
-		l.wakeWriter()
+		l.WakeWriter()
 	}
-	sending.report(topic, l.config.reportProgress)
+	sending.report(topic, l.config.ReportProgress)
 	if err := l.writeFrames(); err != nil {
 		return err
 	}
-	if s := l.wire.socket; s != nil { // there may have been no frames
+	if s := l.wire.Socket; s != nil { // there may have been no frames
 		if err := s.flush(); err != nil {
 			return fmt.Errorf("link: write: %w", err)
 		}
 	}
 	l.writing.Store(0)
 	if more && l.out.isUnsentLimited { // the next turn is chosen as late as possible
-		l.wire.socket.awaitRoom()
+		l.wire.Socket.awaitRoom()
 	}
 	return nil
 }
