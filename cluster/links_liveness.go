@@ -45,6 +45,23 @@ func (ls *Links) lagFrom(name string) time.Duration {
 	return 0
 }
 
+// isPrompt reports whether the link to a relay delivers without delay; for "", whether any link does. A
+// link with an edge only has to exist: it serves followers, whose lag the protocol limits.
+func (ls *Links) isPrompt(name string) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if name != "" {
+		p := ls.peers[name]
+		return p != nil && p.link != nil && (p.link.Status().HasEdge || p.link.IsPrompt())
+	}
+	for _, p := range ls.peers {
+		if p.link != nil && p.link.IsPrompt() {
+			return true
+		}
+	}
+	return false
+}
+
 // endIfSilent is called when another relay has lost a peer, and wants to take over its topics. A patient
 // link to that peer would prevent that, so it ends now if it is silent too. The result says whether it did.
 func (ls *Links) endIfSilent(name string) bool {

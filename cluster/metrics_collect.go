@@ -7,7 +7,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"freshet/cluster/agree"
-	"freshet/cluster/internal/link"
 )
 
 // standing is a label: this relay's part in a topic.
@@ -163,42 +162,4 @@ func (m *linkMetrics) Collect(metrics chan<- prometheus.Metric) {
 	} {
 		metrics <- prometheus.MustNewConstMetric(v.desc, v.kind, float64(v.n))
 	}
-}
-
-// peerState is a relay that is in view, or was within the last hour.
-type peerState struct {
-	name    string
-	linked  bool
-	links   uint64        // number of links so far
-	pending int           // bytes to be sent
-	ahead   time.Duration // the peer's clock minus this one's
-
-	congestion string // see link.Status
-}
-
-// peerStates lists those relays, in no order.
-func (ls *Links) peerStates() []peerState {
-	ls.mu.Lock()
-	at := time.Now()
-	list := make([]peerState, 0, len(ls.records))
-	links := make([]*link.Link, 0, len(ls.records))
-	for name, x := range ls.records {
-		if !x.goneSince.IsZero() && at.Sub(x.goneSince) >= rememberLost {
-			continue // setPeers deletes it at the next change of view
-		}
-		var l *link.Link
-		if p := ls.peers[name]; p != nil {
-			l = p.link
-		}
-		list, links = append(list, peerState{name: name, linked: l != nil, links: x.links}), append(links, l)
-	}
-	ls.mu.Unlock()
-	for i, l := range links {
-		if l != nil {
-			s := l.Status()
-			list[i].pending, list[i].congestion = l.Pending(), s.Congestion
-			list[i].ahead = s.Ahead + s.RoundTrip/2
-		}
-	}
-	return list
 }

@@ -180,22 +180,3 @@ func (n *Node) Topic(ctx context.Context, topic string) (s TopicStatus, ok bool,
 	slices.SortFunc(s.Parents, func(a, b RegionParent) int { return strings.Compare(a.Region, b.Region) })
 	return s, true, nil
 }
-
-// status describes the link to a peer; nil if there is none.
-func (ls *Links) status(name string) *LinkStatus {
-	ls.mu.Lock()
-	p := ls.peers[name]
-	if p == nil || p.link == nil {
-		ls.mu.Unlock()
-		return nil
-	}
-	l, count := p.link, ls.records[name].links
-	ls.mu.Unlock()
-	s := l.Status()
-	return &LinkStatus{
-		Since: s.Began, Delay: s.RoundTrip.Seconds(), Ahead: s.Ahead.Seconds(),
-		Quiet:    time.Since(s.Heard).Seconds(),
-		Received: s.Received, Sent: s.Sent, Text: s.SentText, Pending: l.Pending(), Links: count,
-		CongestionControl: s.Congestion,
-	}
-}

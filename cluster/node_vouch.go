@@ -41,20 +41,3 @@ func (n *Node) VouchesEach(logs []string) []bool {
 	}
 	return verdicts
 }
-
-// isPrompt reports whether the link to a relay delivers without delay; for "", whether any link does. A
-// link with an edge only has to exist: it serves followers, whose lag the protocol limits.
-func (ls *Links) isPrompt(name string) bool {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if name != "" {
-		p := ls.peers[name]
-		return p != nil && p.link != nil && (p.link.Status().HasEdge || p.link.IsPrompt())
-	}
-	for _, p := range ls.peers {
-		if p.link != nil && p.link.IsPrompt() {
-			return true
-		}
-	}
-	return false
-}
