@@ -34,7 +34,7 @@ type Node struct {
 	Region      string
 	Role        agree.Role
 	Expect      int           // this relay is not ready before it can reach so many, itself included, and owns no topic on its own
-	Limits      agree.Limits  // of each topic's log
+	Limits      agree.Limits  // of each topic's log, until Retain; no defaults: with Keys 0 the state stays empty, any other 0 is no limit
 	Topics      int           // when so many topics with events are held here, this relay accepts no new one; 0: no limit
 	PublishKeys int           // when so many keys are remembered here beside those of kept events, this relay accepts no new one; 0: no limit
 	Forget      time.Duration // a topic is forgotten after so long without subscribers and events; 0: 24 h

@@ -63,7 +63,7 @@ type Config struct {
 	// Forwarded. Then the limits for one client apply to that client, and not to the proxy.
 	Proxies clients.Proxies
 
-	Logs     Logs           // makes the logs of topics; required
+	Logs     Logs           // makes the logs of topics, usually a *cluster.Node; required
 	Upstream topic.Upstream // pulls topics while they have subscribers; nil = no topic is pulled
 	Archive  topic.Archive  // has events from before the topics' logs; nil = there is none
 	// Others asks the other relays how many subscribers topics have there; nil = there are none.
@@ -110,7 +110,8 @@ type Config struct {
 	Metrics *prometheus.Registry // the relay registers its metrics there, and /metrics shows all of them; nil = a new one
 }
 
-// Topics limits what is kept of each topic, and for how long.
+// Topics limits what is kept of each topic, and for how long. Only Rules reach Config.Logs: without them, set
+// Events, Bytes and Age in cluster.Node.Limits too. The same goes for Forget, even with Rules: see cluster.Node.Forget.
 type Topics struct {
 	Events int           // 0 = 4,096
 	Bytes  int           // of events; 0 = 1 MiB
@@ -120,6 +121,7 @@ type Topics struct {
 	Coalesce time.Duration
 	// Rules replace Age, Coalesce and the limits of Logs, which must then be a topic.Retainer, such
 	// as a cluster.Node. nil = none; all topics have the same priority at Limits.Memory.
+	// A rule's limits have no defaults: with Keys 0, from=state is empty, and any other 0 is no limit.
 	Rules *ringbuf.Rules
 }
 

@@ -9,6 +9,9 @@ import (
 
 // Logs makes the logs of topics, and reports committed events to the relay's Topics. In a cluster, all relays agree on
 // the logs.
+//
+// Pass a *cluster.Node, with Alone set for a single relay. Set its Rings to [Relay.Topics], and run it beside the relay.
+// Give it limits through Topics.Rules or Node.Limits: without them it keeps no state. The package's example does all that.
 type Logs interface {
 	topic.Logs
 	// Commit commits events, in order and with no others between them. It returns when they are committed, or cannot

@@ -17,7 +17,7 @@ type Limits struct {
 	Bytes  int           // size of all events as subscribers get them; 0 = no limit. The ring always keeps the newest event
 	Age    time.Duration // since the commit, to the millisecond; 0 = no limit
 	// Keys is how many keys have a newest event that is kept, whatever its age. These events count towards Bytes. 0 =
-	// none.
+	// none, so the state is always empty.
 	Keys int
 }
 
