@@ -163,7 +163,7 @@ func BenchmarkSource(b *testing.B) {
 		if err := p.begin(b.Context(), true); err != nil {
 			b.Fatal(err)
 		}
-		p.reader = readerOf(body)
+		p.conn.reader = readerOf(body)
 		stop := p.startReading(b.Context())
 		if err := p.read(b.Context(), b.Context(), nil, false); err != io.EOF || sink.n != n {
 			b.Fatal(err, sink.n)

@@ -50,6 +50,9 @@ func (b *batch) restate(topic string, r Restatement) {
 	}
 }
 
+// beginCommits is called when a connection is made.
+func (p *pull) beginCommits() { p.batch, p.resent = batch{}, resent{} }
+
 // add adds an event to the batch. Only follow moves the batch's place, so a flush in the middle of a
 // message leaves the cursor before that message.
 func (p *pull) add(topic string, e sse.Event) {
@@ -68,7 +71,7 @@ func (p *pull) add(topic string, e sse.Event) {
 	}
 	b.events++
 	b.bytes += eventFraming + len(e.ID) + len(e.Key) + len(e.Data)
-	b.hasNews = b.hasNews || !p.inEcho
+	b.hasNews = b.hasNews || !p.conn.message.isEcho
 	b.groups[i].events = append(b.groups[i].events, e)
 	b.groups[i].bytes += max(len(e.Data), minEventBytes)
 	b.largestGroup = max(b.largestGroup, b.groups[i].bytes)
@@ -218,8 +221,8 @@ func (p *pull) committed(topic string, events []sse.Event, id string, doubts map
 	}
 	if last := events[len(events)-1].ID; last != "" && id != last && !gapped && !p.source.maps() {
 		metrics.replaced.Inc()
-		if !p.replaced { // log it once for each connection
-			p.replaced = true
+		if !p.conn.replaced { // log it once for each connection
+			p.conn.replaced = true
 			p.log.Warn("ids replaced: the log has them already, or a header cannot carry them", "first", last, "by", id)
 		}
 	}

@@ -8,10 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"freshet/origin/internal/continuity"
-	"freshet/origin/internal/queue"
 	"freshet/origin/sse"
 )
 
@@ -28,61 +26,31 @@ func foreignTopic(topic string) error {
 
 // deliveryState is what a pull knows about the events that it has delivered. It belongs to the goroutine in run.
 type deliveryState struct {
-	everOpen bool
 	newest   string // the id of the log's newest event when this pull last wrote to it
+	passedID string // of the last message
 
-	// After a reconnect, the origin may repeat events.
-	repeats  *repeats
-	resuming bool   // repeats can still come
-	overlap  bool   // some have come
-	lastID   string // of the newest event that had one, a repeat or not
-	partial  string // if a commit failed for some topics: the last id of its events. Repeats can come until then
-	replaced bool   // the log has replaced an id of this connection
-
-	// A new pull does not remember which events the origin is repeating; see isEcho.
-	echoUntil time.Time // zero = it does
-	inEcho    bool      // the current message is one
-
-	inResumeEvent bool // the current message has the id after which the connection has resumed
-
-	passedID    string               // of the last message
-	passedType  string               // of the last message that was read
-	hasMessages bool                 // this connection has brought any
-	waited      time.Duration        // for the messages that are being read, until one of them has had an id
-	stored      map[string]storedLog // by topic; see mayBeStored
+	repeats *repeats
+	overlap overlap
+	lastID  string // of the newest event that had one, a repeat or not
+	partial string // if a commit failed for some topics: the last id of its events. Repeats can come until then
 
 	sample, previousSample sample // of this connection, and of the last one with events
 
 	unread map[string]string // by topic, the id of the last commit since its state was read; nil = states are not read
 	batch  batch             // events that are not committed yet
-
-	// Of the connection.
-	reader     reader
-	queue      *queue.Queue[read]
-	disconnect context.CancelCauseFunc
-	openedAt   time.Time
-	arrived    time.Time // when the current message did
-	hasEvents  bool
-	resent     resent
+	resent resent
 
 	// Buffers for the current message.
 	mapped  []sse.Event
 	dropped []Output
 	outputs []Output
-	untimed []byte // its data, until noteTime has read that
 }
 
 // begin is called when a connection is made.
 func (p *pull) begin(ctx context.Context, resumed bool) error {
-	p.everOpen = true
-	p.resuming, p.overlap, p.replaced = true, false, false
-	p.batch, p.stored = batch{}, nil
-	p.arrived, p.hasEvents, p.resent = p.openedAt, false, resent{}
-	p.repeats.begin()
-	p.echoUntil, p.inEcho = time.Time{}, false
-	if resumed && p.repeats.count == 0 {
-		p.echoUntil = time.Now().Add(echoTime)
-	}
+	p.opener.everOpen = true
+	p.beginOverlap(resumed)
+	p.beginCommits()
 	p.losses.beginConnection()
 	if err := p.resumeRemovals(ctx); err != nil {
 		return err
@@ -119,7 +87,7 @@ func (p *pull) deliver(ctx context.Context, e *sse.Event, original []byte) error
 		p.continuity.Reported()
 	}
 	p.lastID = cmp.Or(e.ID, p.lastID)
-	p.hasEvents = true
+	p.conn.hasEvents = true
 	isRepeat := p.isRepeat(topic, e)
 	p.noteResentValue(topic, e, isRepeat)
 	if isRepeat {
@@ -186,7 +154,7 @@ func (p *pull) follow(place string) {
 		p.batch.place = place
 		return
 	}
-	if (!p.resuming || !p.overlap) && place != p.continuity.Cursor() {
+	if (!p.overlap.isOpen || !p.overlap.hasRepeats) && place != p.continuity.Cursor() {
 		p.advance(place)
 	}
 }

@@ -40,7 +40,7 @@ func (p *pull) isBareChange(ctx context.Context, e *sse.Event) (bool, error) {
 	if !known {
 		shared = p.noteSharing(ctx, topic)
 	}
-	if !shared || p.restating {
+	if !shared || p.conn.message.hasSnapshot {
 		return false, nil
 	}
 	whole, _, err := p.baseOf(ctx, topic, e.Key)

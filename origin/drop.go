@@ -120,7 +120,7 @@ func gapReasonOf(why error) gapReason {
 
 // unmapped is called for a stream's message of which nothing could be mapped.
 func (p *pull) unmapped(why error) {
-	if err := p.health.Unmapped(p.arrived, why); err != nil && p.source.mayWarn() {
+	if err := p.health.Unmapped(p.conn.arrived, why); err != nil && p.source.mayWarn() {
 		p.log.Warn("feed stopped matching its mapping", "error", p.source.Describe(err))
 	}
 }

@@ -16,11 +16,11 @@ type EventTime interface {
 // noteTime is called for each item of the origin that joins the batch, with the data that it came with.
 func (p *pull) noteTime(data []byte) {
 	times := p.source.EventTime
-	if times == nil || p.inEcho {
+	if times == nil || p.conn.message.isEcho {
 		return
 	}
 	if times.InMessage() {
-		data, p.untimed = p.untimed, nil
+		data, p.conn.message.untimed = p.conn.message.untimed, nil
 	}
 	if data == nil {
 		return

@@ -72,7 +72,7 @@ func (s *Source) TrySnapshot(ctx context.Context, url int) (items []sse.Event, h
 	p := s.newPull(s.Topic, s.URLs, continuity.Start(continuity.Rules{}, continuity.Stored{}), pause{}, 0)
 	defer p.health.Stop()
 	defer p.caller.session.Close()
-	p.caller.url, p.fetches.base = s.URLs[url], s.URLs[url]
+	p.caller.url, p.conn.url = s.URLs[url], s.URLs[url]
 	var result response
 	for range 2 { // a reused login may have expired
 		request, err := p.snapshotRequest(ctx)

@@ -44,13 +44,10 @@ func (skippedError) Skipped() {}
 
 // fetches is what a pull knows about its fetches.
 type fetches struct {
-	base      string // the URL of the connection
 	backlog   time.Duration
 	replaying bool // the connection has resumed, and has not fetched yet
 
-	// For the current message.
-	isWaiting   bool  // for a response
-	room        int   // bytes for more responses
+	// From a failed fetch until applyFailedFetch.
 	failure     error // why the connection must end
 	interrupted bool  // the failure is the relay's own, so the message is not lost
 
@@ -58,8 +55,8 @@ type fetches struct {
 }
 
 // begin is called for each connection or poll. replays says that it continues where the last one ended.
-func (f *fetches) begin(base string, replays bool) {
-	f.base, f.replaying = base, replays
+func (f *fetches) begin(replays bool) {
+	f.replaying = replays
 	if !replays {
 		f.backlog = 0
 	}
@@ -74,7 +71,7 @@ func (f *fetches) catchUpTime() time.Duration { return f.backlog / backlogRelief
 // fetch returns the body of a URL for the current message.
 func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
 	f := &p.fetches
-	target, own, err := p.source.fetchTarget(f.base, p.urls, link)
+	target, own, err := p.source.fetchTarget(p.conn.url, p.urls, link)
 	if err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
@@ -83,7 +80,7 @@ func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
 		return nil, err
 	}
 	var body []byte
-	if recording := p.reader.recording; recording != nil {
+	if recording := p.conn.reader.recording; recording != nil {
 		body, err = recording.Fetched(ctx)
 	} else {
 		body, err = p.fetchInTime(ctx, target, own)
@@ -94,8 +91,8 @@ func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
 		}
 		return nil, skippedError{&sideError{"fetch", err}}
 	}
-	f.room -= len(body)
-	if err == nil && f.room < 0 {
+	p.conn.message.fetchRoom -= len(body)
+	if err == nil && p.conn.message.fetchRoom < 0 {
 		err = fmt.Errorf("the responses for one message are larger than max_message (%d bytes)", p.source.MaxMessage)
 	}
 	if err != nil {
@@ -161,16 +158,16 @@ func (p *pull) fetchInTime(ctx context.Context, target string, own bool) (body [
 			p.log.Warn("feed fell behind", "error", fellBehind)
 		}
 	}
-	left, room := maxFetchBacklog-f.backlog, f.room
-	f.isWaiting = true
+	left, room := maxFetchBacklog-f.backlog, p.conn.message.fetchRoom
+	p.conn.message.isFetching = true
 	p.callForMessage(ctx, func(c *caller) { body, err = c.fetch(ctx, target, own, left, room) })
-	f.isWaiting = false
+	p.conn.message.isFetching = false
 	return body, err
 }
 
 // callForMessage is call for a fetch or a further page. These have their own limits, so the wait does not make the feed late.
 func (p *pull) callForMessage(ctx context.Context, wait func(*caller)) {
-	p.queue.Excuse(func() { p.call(ctx, wait) })
+	p.conn.queue.Excuse(func() { p.call(ctx, wait) })
 }
 
 // fetch waits for its turn and the response, for left at most. It returns at most one byte more than room.
@@ -245,7 +242,7 @@ func (p *pull) abandon(dst, cursors []Output, m *sse.Event) []Output {
 // otherwise end every connection.
 func (p *pull) isAbandoned(m *sse.Event) bool {
 	f := &p.fetches
-	if f.abandoned == 0 || p.resumedFrom == "" || p.source.can.Poll > 0 {
+	if f.abandoned == 0 || p.conn.resumedFrom == "" || p.source.can.Poll > 0 {
 		return false
 	}
 	return p.repeats.digest("", m) == f.abandoned

@@ -82,13 +82,14 @@ func (s *Source) follow(ctx context.Context, topic string, at Bookmark, open boo
 	if s.template.count() == 1 { // nobody has waited for an event so far
 		s.lastEvent.Store(steady.Now())
 	}
+	o.everOpen = open
 	p.opener = o
 	stopSaving := p.startSavingSilence(ctx)
 	err := p.run(ctx)
 	stopSaving()
 	s.following.Delete(topic)
 	var answer *StatusError
-	if errors.As(err, &answer) && !p.everOpen {
+	if errors.As(err, &answer) && !p.opener.everOpen {
 		s.template.miss(topic, answer.Status, time.Now())
 		s.template.release(topic, place{})
 		return answer
@@ -110,7 +111,7 @@ func (s *Source) newTopicPull(ctx context.Context, topic string, at Bookmark, op
 	}
 	url := expandURL(s.Template, s.Prefix, topic)
 	p := s.newPull(topic, []string{url}, s.start(ctx, topic, at, stored), s.template.lastPause(topic), silence)
-	p.everOpen, p.newest = open, newest
+	p.newest = newest
 	p.losses.begun = at.Begun || newest != "" || last.newest != ""
 	if !p.losses.begun {
 		p.caller.session.Unproven()

@@ -31,6 +31,9 @@ const (
 type opener struct {
 	opened       func() // is called for each connection; nil = nobody waits for the first
 	awaitsReplay bool   // see FollowFrom
+
+	everOpen    bool
+	wasCutShort bool // an opening has ended as replayInterrupted
 }
 
 // An opening reports that a connection has opened, once what it begins with is committed. Until then, subscribers
@@ -53,30 +56,30 @@ type opening struct {
 
 // newOpening returns the opening of a connection, or nil if nobody waits for its replay. whenUp is for the pull's health.
 func (p *pull) newOpening(resumed bool) (o *opening, whenUp func()) {
-	if p.opened == nil {
+	if p.opener.opened == nil {
 		return nil, nil
 	}
 	isPoll := p.source.can.Poll > 0
-	if p.awaitsReplay {
+	if p.opener.awaitsReplay {
 		o = &opening{limit: replayLimit}
 		if isPoll {
 			o.limit = 0
 		}
 		o.report = sync.OnceFunc(func() {
-			p.opened()
+			p.opener.opened()
 			o.isReported.Store(true)
 		})
 	}
 	begin := func() {
 		p.source.template.hit(p.topic, time.Now())
-		if p.awaitsReplay {
+		if p.opener.awaitsReplay {
 			o.begin()
 		} else {
-			p.opened()
+			p.opener.opened()
 		}
 	}
 	owesState := isPoll || p.source.Snapshot != "" && !resumed
-	if owesState || p.reader.isWaiting {
+	if owesState || p.conn.reader.isWaiting {
 		return o, begin
 	}
 	begin()

@@ -120,7 +120,7 @@ func (p *pull) gap(ctx context.Context, topic string, h hole) error {
 	if err := p.outdate(ctx, topic, h); err != nil {
 		return err
 	}
-	p.repair.noteGap(cmp.Or(topic, p.topic), p.lossTime())
+	p.repair.noteGap(cmp.Or(topic, p.topic), p.conn.lossTime())
 	return nil
 }
 
@@ -246,7 +246,7 @@ func (p *pull) inheritTopics(ctx context.Context) error {
 		return err
 	}
 	p.beginBacklog(h)
-	p.repair.noteGap("", p.openedAt)
+	p.repair.noteGap("", p.conn.openedAt)
 	return nil
 }
 

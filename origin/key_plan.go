@@ -50,8 +50,12 @@ type plannedKeys struct {
 	hasKeyless  bool // the feed has brought an event without a key
 	missedNone  bool // no key was wanted when the last connection ended
 
-	// Of the connection.
-	connection context.Context // nil = there is none
+	conn keyConn
+}
+
+// A keyConn is what plannedKeys has of one connection.
+type keyConn struct {
+	ctx        context.Context // nil = there is none
 	disconnect context.CancelCauseFunc
 	memory     rememberingInterpreter // can be nil
 	hasAsked   bool                   // for a key
@@ -75,8 +79,8 @@ func (s *Source) newPlannedKeys() *plannedKeys {
 		settings.MinInterval, settings.Renew, settings.ReplyWait = plan.Pace()
 		settings.Messages = func(keys, all []string, subscribe bool) []string {
 			var memory map[string]any
-			if k.memory != nil {
-				memory = k.memory.Memory()
+			if k.conn.memory != nil {
+				memory = k.conn.memory.Memory()
 			}
 			return plan.MessagesWith(memory, keys, all, subscribe)
 		}
@@ -91,7 +95,7 @@ func (k *plannedKeys) isIdle() bool { return k != nil && k.current != nil && k.I
 
 // canSend reports whether the feed subscribes by messages, and has a connection for them.
 func (k *plannedKeys) canSend() bool {
-	return k.socket != nil && k.connection != nil && k.connection.Err() == nil
+	return k.socket != nil && k.conn.ctx != nil && k.conn.ctx.Err() == nil
 }
 
 // use says that a connection is open, until the result is called.
@@ -99,8 +103,8 @@ func (k *plannedKeys) use(connection context.Context, disconnect context.CancelC
 	if k == nil {
 		return func() {}
 	}
-	k.connection, k.disconnect = connection, disconnect
-	return func() { k.connection = nil }
+	k.conn = keyConn{ctx: connection, disconnect: disconnect}
+	return func() { k.conn.ctx = nil }
 }
 
 // followPlan does all that is due: it reads the plan, sends messages, and repairs the topic's state.
@@ -115,8 +119,8 @@ func (p *pull) followPlan(ctx context.Context) error {
 
 // followPlanWhileWaiting lets a failure end the connection. Without one, it is only tried again.
 func (p *pull) followPlanWhileWaiting(ctx context.Context) {
-	if err := p.followPlan(ctx); err != nil && p.keys.connection != nil {
-		p.keys.disconnect(err)
+	if err := p.followPlan(ctx); err != nil && p.keys.conn.ctx != nil {
+		p.keys.conn.disconnect(err)
 	}
 }
 
@@ -174,7 +178,7 @@ func (p *pull) readPlan(ctx context.Context) error {
 	p.health.ExpectEvents(k.WantsKeys())
 	if k.IsIdle() != wasIdle {
 		p.health.SetIdle(k.IsIdle())
-		p.countOpen(k.IsIdle() || k.connection != nil)
+		p.countOpen(k.IsIdle() || k.conn.ctx != nil)
 	}
 	return nil
 }
@@ -182,14 +186,14 @@ func (p *pull) readPlan(ctx context.Context) error {
 func (p *pull) sendSubscriptions() error {
 	k := p.keys
 	for k.canSend() {
-		m, ok := k.socket.NextMessage(time.Now(), p.fetches.isWaiting)
+		m, ok := k.socket.NextMessage(time.Now(), p.conn.message.isFetching)
 		if !ok {
 			break
 		}
-		if err := p.send(k.connection, m.Text); err != nil {
+		if err := p.conn.send(k.conn.ctx, m.Text); err != nil {
 			return fmt.Errorf("demand: %w", err)
 		}
-		k.hasAsked = true
+		k.conn.hasAsked = true
 		if plan := p.source.optional.messages; plan != nil {
 			plan.Sent(m.Text, m.Subscribes)
 		}
@@ -226,29 +230,29 @@ func (p *pull) endKeys() {
 		return
 	}
 	p.batch = batch{} // what a failed connection has left
-	if p.source.can.Poll == 0 && !k.hasAsked {
+	if p.source.can.Poll == 0 && !k.conn.hasAsked {
 		p.caller.session.Unused()
 	}
 	if k.socket != nil && k.socket.IsConnected() {
 		k.missedNone = k.isIdle() && !k.hasKeyless
 	}
-	k.hasAsked, k.memory = false, nil
+	k.conn = keyConn{}
 	k.Disconnected(time.Now())
 	p.reportKeys()
 }
 
 // awaitReadWithKeys is awaitRead for a feed with a KeyPlan.
 func (p *pull) awaitReadWithKeys(ctx, connection context.Context) {
-	k, r := p.keys, &p.reader
+	k, r := p.keys, &p.conn.reader
 	if p.source.can.Poll > 0 {
-		put(p.queue, p.readPoll(ctx, connection))
+		put(p.conn.queue, p.readPoll(ctx, connection))
 		return
 	}
 	if !r.hasSteps && !k.socket.IsConnected() {
 		k.socket.Connected(time.Now())
 	}
 	if k.socket.IsConnected() && r.duplex == nil && r.ahead == nil {
-		put(p.queue, p.readUntilDue(ctx, connection))
+		put(p.conn.queue, p.readUntilDue(ctx, connection))
 		return
 	}
 	p.awaitReadInCall(ctx, connection)
@@ -258,7 +262,7 @@ func (p *pull) awaitReadWithKeys(ctx, connection context.Context) {
 // has something to do.
 func (p *pull) readUntilDue(ctx, connection context.Context) (result read) {
 	if err := p.followPlan(ctx); err != nil {
-		return failedRead(err, p.reader.readerState)
+		return failedRead(err, p.conn.reader.readerState)
 	}
 	defer p.saveWait()
 	waiting, interrupt := context.WithCancelCause(connection)
@@ -266,7 +270,7 @@ func (p *pull) readUntilDue(ctx, connection context.Context) (result read) {
 	go func(r reader) {
 		defer close(done)
 		result = r.read(waiting)
-	}(p.reader)
+	}(p.conn.reader)
 	p.keys.await(ctx, done, time.Time{})
 	interrupt(errInterrupted)
 	<-done

@@ -10,7 +10,7 @@ import (
 
 // readPoll is reader.read for a poll with a KeyPlan.
 func (p *pull) readPoll(ctx, connection context.Context) (result read) {
-	r := p.reader
+	r := p.conn.reader
 	if poll, ok := r.Reader.(*poller); ok && poll.returned {
 		if err := p.awaitPoll(ctx, connection, poll); err != nil {
 			return failedRead(err, r.readerState)

@@ -185,7 +185,7 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 	b, e := &p.bases, &o.Event
 	bare := e.Remove && e.Data == nil && p.source.Transform != nil
 	b.merging = b.merging || o.Merge
-	if b.active = b.active || b.merging || bare; e.Key != "" && (b.merging || p.anonymous) {
+	if b.active = b.active || b.merging || bare; e.Key != "" && (b.merging || p.conn.anonymous) {
 		// A replayed patch yields other bytes than the first time, and is published. If the events after
 		// it were dropped as repeats, the key would end on that intermediate value.
 		p.repeats.add(p.address(e), e) // only for recognize

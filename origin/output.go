@@ -50,12 +50,12 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 	if observe := p.source.Observe; observe != nil && !m.Control() {
 		observe(*m)
 	}
-	p.interpreted = false
-	p.inResumeEvent = m.ID != "" && m.ID == p.resumedFrom
+	p.conn.message = messageState{isResumeEvent: m.ID != "" && m.ID == p.conn.resumedFrom}
 	if p.source.EventTime != nil {
-		p.untimed = m.Data
+		p.conn.message.untimed = m.Data
 	}
 	p.outputs = p.withoutUnsubscribed(p.interpret(ctx, p.outputs[:0], m))
+	p.conn.message.isTruncated = p.isTruncatedPoll()
 	if err := p.checkID(ctx, m, p.outputs); err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 	}
 	outputs, fits := p.outputs, false
 	defer func() { p.record(m, outputs) }()
-	if p.interpreted {
+	if p.conn.message.isInterpreted {
 		vetted, isWhole, err := p.vetMessage(ctx, outputs)
 		if err != nil {
 			return err
@@ -108,8 +108,8 @@ func (p *pull) apply(ctx context.Context, outputs []Output) error {
 	case unusable != nil:
 		p.unmapped(unusable)
 	}
-	p.restating = snapshots > 0
-	if p.restating {
+	p.conn.message.hasSnapshot = snapshots > 0
+	if p.conn.message.hasSnapshot {
 		defer p.noteSnapshots(outputs) // after any gap among them
 	}
 	if snapshots > 0 && p.source.hasWholeValues(outputs) {
@@ -167,14 +167,14 @@ func (p *pull) applyOne(ctx context.Context, o *Output) error {
 		if err := p.flush(ctx); err != nil { // earlier events must not end the suspicion
 			return err
 		}
-		if p.caller.session.Reported() || p.reader.isWaiting {
+		if p.caller.session.Reported() || p.conn.reader.isWaiting {
 			return o.Err
 		}
 		if p.health.Suspect(o.Err) && p.source.mayWarn() {
 			p.log.Warn("feed reported an error", "error", p.source.Describe(o.Err))
 		}
 	case OutputSend:
-		return p.send(ctx, o.Text)
+		return p.conn.send(ctx, o.Text)
 	case OutputReconnect:
 		if err := p.flush(ctx); err != nil {
 			return err

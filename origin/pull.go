@@ -23,7 +23,7 @@ type pull struct {
 	log    *slog.Logger
 	level  slog.Level // for log lines about normal changes
 	lag    *lag
-	opener
+	opener opener
 
 	health *health.Monitor
 	saver  *silenceSaver // nil = nobody keeps its silence
@@ -44,8 +44,7 @@ type pull struct {
 	repair *repair
 	isOpen bool // it counts as an open stream
 
-	wasCutShort     bool // an opening has ended as replayInterrupted
-	hasOriginFailed bool // the last attempt has ended with an error of its Transport
+	conn connState
 }
 
 // newPull returns a pull whose first attempt follows a pause. silence has passed of its EventTimeout.
@@ -98,7 +97,7 @@ func (p *pull) run(ctx context.Context) error {
 	for wait := time.Until(p.pause.until); p.await(ctx, wait) == nil; {
 		client := p.source.clients.acquire()
 		p.caller.client = client.Client
-		isRetry := p.wasCutShort
+		isRetry := p.opener.wasCutShort
 		err := p.stream(ctx)
 		if ctx.Err() == nil || !errors.Is(err, context.Cause(ctx)) && !errors.Is(err, ctx.Err()) { // else the attempt has not failed
 			p.caller.failed(err)
@@ -136,7 +135,7 @@ func (p *pull) run(ctx context.Context) error {
 		if p.final(ctx, err) {
 			return err
 		}
-		if p.wasCutShort && !isRetry && p.isAwaited() {
+		if p.opener.wasCutShort && !isRetry && p.isAwaited() {
 			wait = 0 // retry once without delay: the origin's retry interval may exceed the viewers' wait
 		}
 		p.pause = pause{time.Now().Add(wait), p.health.Failures()}
@@ -166,7 +165,7 @@ func (p *pull) url() string {
 }
 
 // isAwaited reports whether somebody waits for the first connection.
-func (p *pull) isAwaited() bool { return p.opened != nil && !p.everOpen }
+func (p *pull) isAwaited() bool { return p.opener.opened != nil && !p.opener.everOpen }
 
 // isFinalAnswer reports whether err is an answer of the origin for those who wait.
 func (p *pull) isFinalAnswer(err error) bool {
@@ -217,7 +216,7 @@ func reason(err error) error {
 // nil.
 func (p *pull) stream(ctx context.Context) (err error) {
 	p.caller.url, p.attempt = p.url(), continuity.Attempt{URL: p.nextURL}
-	p.hasOriginFailed = false
+	p.conn = connState{}
 	if err := p.beginKeys(ctx); err != nil {
 		return err
 	}
@@ -227,7 +226,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	}
 	metrics := p.source.Metrics
 	began, resume := time.Now(), p.continuity.Request()
-	p.caller.cursor, p.hasMessages, p.waited = resume, false, 0
+	p.caller.cursor = resume
 	connection, disconnect := context.WithCancelCause(ctx)
 	defer disconnect(nil)
 	var r Reader
@@ -238,12 +237,12 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		if ctx.Err() == nil {
 			metrics.attempt(err)
 		}
-		p.hasOriginFailed = true
+		p.conn.hasOriginFailed = true
 		return err
 	}
 	defer r.Close()
 	awaited := time.Since(began)
-	p.reader, p.openedAt, p.disconnect = readerOf(r), time.Now(), disconnect
+	p.conn.open(r, disconnect)
 	p.caller.session.Accepted()
 	metrics.attempt(nil)
 	p.countOpen(true)
@@ -252,7 +251,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 
 	stopReading := sync.OnceFunc(p.startReading(connection))
 	defer stopReading()
-	wasOpen := p.everOpen
+	wasOpen := p.opener.everOpen
 	if err := p.begin(ctx, resume != ""); err != nil {
 		return err
 	}
@@ -264,10 +263,10 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	}
 	err = p.read(ctx, connection, opening, resume != "" && p.source.can.Resume)
 	stopReading()
-	if isInterrupted := opening.finish(err, p.wasCutShort); isInterrupted {
-		p.wasCutShort, p.everOpen = true, wasOpen
+	if isInterrupted := opening.finish(err, p.opener.wasCutShort); isInterrupted {
+		p.opener.wasCutShort, p.opener.everOpen = true, wasOpen
 	}
-	if p.reader.isWaiting {
+	if p.conn.reader.isWaiting {
 		p.health.Stalled(health.LoginFailed)
 	}
 	p.health.Progressed(p.progressOf(resume, err))

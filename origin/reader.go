@@ -52,12 +52,12 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 		p.awaitRead(ctx, connection)
 		began := time.Now()
 		p.fetches.waitedFor(began.Sub(idleFrom))
-		if first, _ := p.queue.Peek(); first.err != nil {
-			p.reader.readerState = first.state
-			p.hasOriginFailed = connection.Err() == nil
+		if first, _ := p.conn.queue.Peek(); first.err != nil {
+			p.conn.reader.readerState = first.state
+			p.conn.hasOriginFailed = connection.Err() == nil
 			return cmp.Or(context.Cause(connection), first.err)
 		}
-		if p.reader.ahead != nil && ctx.Err() != nil { // a successor asks the origin again
+		if p.conn.reader.ahead != nil && ctx.Err() != nil { // a successor asks the origin again
 			return context.Cause(ctx)
 		}
 		opening.noteReceived()
@@ -72,7 +72,7 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 		if err := p.flush(ctx); err != nil {
 			return err
 		}
-		p.queue.Done()
+		p.conn.queue.Done()
 		if hasEvents {
 			replayBegan = cmp.Or(replayBegan, began)
 			limit.follow(bytes, time.Since(gathered))
@@ -82,20 +82,20 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 		}
 
 		// A gap alone says nothing of what follows it.
-		if p.reader.backlog != nil && !p.reader.isBehind && p.losses.open.len() > 0 {
+		if p.conn.reader.backlog != nil && !p.conn.reader.isBehind && p.losses.open.len() > 0 {
 			if err := p.caughtUp(ctx, backlogPause); err != nil {
 				return err
 			}
 		}
-		next, hasNext := p.queue.Peek()
+		next, hasNext := p.conn.queue.Peek()
 		isBusy := hasNext && next.err == nil
-		owesReplay := isReplaying && p.queue.Lag() > time.Since(cmp.Or(replayBegan, began))/replayLagDivisor
+		owesReplay := isReplaying && p.conn.queue.Lag() > time.Since(cmp.Or(replayBegan, began))/replayLagDivisor
 		isReplaying = owesReplay || isReplaying && !hasEvents
 		p.health.Handled(health.Batch{
-			Arrived: p.arrived, IsHeard: isHeard, HasNext: isBusy, IsReplaying: owesReplay, CatchUp: p.fetches.catchUpTime(),
+			Arrived: p.conn.arrived, IsHeard: isHeard, HasNext: isBusy, IsReplaying: owesReplay, CatchUp: p.fetches.catchUpTime(),
 		})
 		if !isBusy || !opening.includes(next.arrived) {
-			opening.noteCommitted(p.reader.isInMessage)
+			opening.noteCommitted(p.conn.reader.isInMessage)
 		}
 	}
 }
@@ -103,11 +103,11 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 // gather adds the reads that are waiting to the batch, up to its limits or the end of the connection. It
 // reports whether the origin has sent anything in them.
 func (p *pull) gather(ctx context.Context, limit *batchLimit, until time.Time) (isHeard bool, err error) {
-	for i := range p.queue.Waiting() {
-		if next, _ := p.queue.Peek(); next.err != nil {
+	for i := range p.conn.queue.Waiting() {
+		if next, _ := p.conn.queue.Peek(); next.err != nil {
 			break
 		}
-		r := p.queue.Take()
+		r := p.conn.queue.Take()
 		p.beginRound(&r, i == 0)
 		if err := p.receiveRead(ctx, &r); err != nil {
 			return isHeard, err
@@ -123,12 +123,12 @@ func (p *pull) gather(ctx context.Context, limit *batchLimit, until time.Time) (
 
 // receiveRead takes the messages of one read to the batch.
 func (p *pull) receiveRead(ctx context.Context, r *read) error {
-	if !p.reader.isBehind {
+	if !p.conn.reader.isBehind {
 		if err := p.caughtUp(ctx, r.waited); err != nil {
 			return err
 		}
 	}
-	p.reader.readerState, p.arrived = r.state, r.arrived
+	p.conn.reader.readerState, p.conn.arrived = r.state, r.arrived
 	p.source.Metrics.bytes.Add(float64(r.received))
 	for i := range r.messages {
 		if err := p.receive(ctx, &r.messages[i]); err != nil {
@@ -147,16 +147,16 @@ func (p *pull) receiveRead(ctx context.Context, r *read) error {
 // beginRound is called for each read. A round is a batch, or what follows a pause of the origin. What a connection
 // begins with belongs to the round of its opening, so that a loss which both the relay and the origin notice gets one gap.
 func (p *pull) beginRound(r *read, beginsBatch bool) {
-	followsOpening := !p.hasMessages || p.passedType == sse.TypeOpen
+	followsOpening := !p.conn.hasMessages || p.conn.passedType == sse.TypeOpen
 	if beginsBatch && !followsOpening || r.waited >= backlogPause {
 		p.losses.round++
 	}
 	if !p.continuity.IsBehind() {
-		p.stored = nil
+		p.overlap.stored = nil
 	}
-	p.waited += r.waited
+	p.conn.waited += r.waited
 	if len(r.messages) > 0 {
-		p.hasMessages, p.passedType = true, r.messages[len(r.messages)-1].Type
+		p.conn.hasMessages, p.conn.passedType = true, r.messages[len(r.messages)-1].Type
 	}
 }
 
@@ -172,7 +172,7 @@ func (p *pull) awaitRead(ctx, connection context.Context) {
 	case len(p.losses.repeats.owed) > 0:
 		p.awaitReadInCall(ctx, connection)
 	default:
-		p.reader.fill(connection, p.queue)
+		p.conn.reader.fill(connection, p.conn.queue)
 		p.saveWait()
 	}
 	if p.source.can.Poll > 0 {
@@ -182,7 +182,7 @@ func (p *pull) awaitRead(ctx, connection context.Context) {
 
 // awaitReadInCall sees to gaps and keys while it waits. In awaitRead, its closure would cost each read allocations.
 func (p *pull) awaitReadInCall(ctx, connection context.Context) {
-	r, q := p.reader, p.queue
+	r, q := p.conn.reader, p.conn.queue
 	p.call(ctx, func(*caller) { r.fill(connection, q) })
 }
 
@@ -192,13 +192,13 @@ func (p *pull) awaitReadAndFollowUp(ctx, connection context.Context) {
 	go func(r reader, q *queue.Queue[read]) {
 		defer close(done)
 		r.fill(connection, q)
-	}(p.reader, p.queue)
+	}(p.conn.reader, p.conn.queue)
 	defer func() { <-done }()
 	for {
 		repairAt, repairErr := p.followRepair(ctx)
 		resentAt, resentErr := p.republishResent(ctx)
 		if err := cmp.Or(repairErr, resentErr); err != nil {
-			p.disconnect(err)
+			p.conn.disconnect(err)
 			return
 		}
 		var due <-chan time.Time

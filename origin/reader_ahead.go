@@ -51,23 +51,23 @@ func put(q *queue.Queue[read], r read) {
 // is left, and returns when the Reader is no longer in use.
 func (p *pull) startReading(connection context.Context) (stop func()) {
 	q := queue.New[read](&p.source.budget, p.noteLate)
-	p.queue = q
+	p.conn.queue = q
 	p.lag.connected(q)
 	done := make(chan struct{})
-	if r := p.reader; r.ahead != nil {
+	if r := p.conn.reader; r.ahead != nil {
 		go func() {
 			defer close(done)
 			r.readAhead(connection, q)
 		}()
 	}
 	return func() {
-		if p.reader.ahead != nil {
-			p.disconnect(nil)
+		if p.conn.reader.ahead != nil {
+			p.conn.disconnect(nil)
 			<-done
 		}
 		p.lag.disconnected()
 		q.Close()
-		p.queue = nil
+		p.conn.queue = nil
 	}
 }
 

@@ -8,9 +8,7 @@ import (
 // explainTruncatedPoll warns once if a poll takes some of a list's pages for the whole state. That may
 // be meant, as for a top ten, so the poll takes effect.
 func (p *pull) explainTruncatedPoll(outputs []Output) {
-	links := p.reader.links
-	isTruncated := links != nil && links.lacksNextPage() && !sawLastPage(p.interpreter)
-	if !isTruncated || !slices.ContainsFunc(outputs, p.source.replacesState) {
+	if !p.conn.message.isTruncated || !slices.ContainsFunc(outputs, p.source.replacesState) {
 		return
 	}
 	if p.source.mayExplain("poll truncated", "", math.MaxInt64) {

@@ -123,14 +123,6 @@ func (r *repair) noteGap(topic string, at time.Time) {
 	}
 }
 
-// lossTime returns a time by which the loss had happened that the current message shows.
-func (p *pull) lossTime() time.Time {
-	if !p.hasEvents && p.arrived.Sub(p.openedAt) < backlogPause {
-		return p.openedAt
-	}
-	return p.arrived
-}
-
 // repairLoss waits for a response. If that comes in time, it commits a gap that outdates no value.
 func (p *pull) repairLoss(ctx context.Context, topic string, h hole) (isRepaired bool, err error) {
 	r := p.repair
@@ -139,7 +131,7 @@ func (p *pull) repairLoss(ctx context.Context, topic string, h hole) (isRepaired
 	}
 	topic = cmp.Or(topic, p.topic)
 	hasGap := r.stage == unmarked && r.round == p.losses.round && r.lost.has(topic)
-	r.noteLoss(topic, p.lossTime())
+	r.noteLoss(topic, p.conn.lossTime())
 	if r.stage != unmarked {
 		r.stage = deciding
 	}
@@ -307,7 +299,7 @@ func (p *pull) markBlankGroups(ctx context.Context, groups []group) error {
 // awaitFirstResponse is called when a connection has opened. It lets a new pull's patches find their values.
 func (p *pull) awaitFirstResponse(ctx context.Context) {
 	if r := p.repair; r.isPending() && r.requests.beganAt.IsZero() {
-		r.lostAt = later(r.lostAt, p.openedAt)
+		r.lostAt = later(r.lostAt, p.conn.openedAt)
 		p.awaitResponse(ctx)
 	}
 }
@@ -340,7 +332,7 @@ func (p *pull) followRepair(ctx context.Context) (time.Time, error) {
 // precedesResponse reports whether the queue has messages to commit before the response. They would take
 // its values a step back. Patches and increments follow it, since they need its values.
 func (p *pull) precedesResponse() bool {
-	next, hasNext := p.queue.Peek()
+	next, hasNext := p.conn.queue.Peek()
 	needsValues := p.bases.merging || p.source.passesChanges()
 	hasEarlier := hasNext && next.err == nil && !next.arrived.After(p.repair.response.arrived)
 	return hasEarlier && !needsValues
@@ -445,7 +437,7 @@ func (p *pull) noteWithheld(ctx context.Context, topic string, patch *sse.Event)
 // noteIncrement is called before an event is published that may be only a part of its key's value. If it cannot wait
 // for the response, that will not mend the rest.
 func (p *pull) noteIncrement(ctx context.Context, e *sse.Event) error {
-	if !p.repair.holdsPlace() || p.restating {
+	if !p.repair.holdsPlace() || p.conn.message.hasSnapshot {
 		return nil
 	}
 	setsKey := e.Key != "" && !e.Remove

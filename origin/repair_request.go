@@ -109,7 +109,7 @@ func (p *pull) awaitResponse(ctx context.Context) bool {
 // after its last step.
 func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
 	r, s := p.repair, p.source
-	if r.dueAt.IsZero() || r.results != nil || r.response != nil || p.reader.hasSteps {
+	if r.dueAt.IsZero() || r.results != nil || r.response != nil || p.conn.reader.hasSteps {
 		return time.Time{}
 	}
 	now := time.Now()
@@ -148,7 +148,7 @@ func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
 
 // snapshotRequest returns the request for the SnapshotURL. It may have to log in.
 func (p *pull) snapshotRequest(ctx context.Context) (Request, error) {
-	target, own, err := p.source.fetchTarget(p.fetches.base, p.urls, p.source.SnapshotURL)
+	target, own, err := p.source.fetchTarget(p.conn.url, p.urls, p.source.SnapshotURL)
 	if err != nil {
 		return Request{}, err
 	}

@@ -3,6 +3,7 @@ package origin
 import (
 	"hash/maphash"
 	"math"
+	"time"
 
 	"freshet/origin/sse"
 )
@@ -26,25 +27,44 @@ type repeats struct {
 	logged map[uint64]struct{} // digests of events that only the log knew, on this connection; at most as many as remembered
 }
 
+// An overlap is the start of a connection, in which the origin may repeat events. Each connection has a new one.
+type overlap struct {
+	isOpen     bool                 // repeats can still come
+	hasRepeats bool                 // some have come
+	stored     map[string]storedLog // by topic; see mayBeStored
+
+	// A new pull does not remember which events the origin is repeating; see isEcho.
+	echoUntil time.Time // zero = it does
+}
+
+// beginOverlap is called when a connection is made.
+func (p *pull) beginOverlap(resumed bool) {
+	p.repeats.begin()
+	p.overlap = overlap{isOpen: true}
+	if resumed && p.repeats.count == 0 {
+		p.overlap.echoUntil = time.Now().Add(echoTime)
+	}
+}
+
 // isRepeat reports whether an event is committed already and the origin has sent it again.
 func (p *pull) isRepeat(topic string, e *sse.Event) bool {
 	s := p.source
 	switch {
 	case s.can.UniqueIDs && p.repeats.has(topic, e):
 		return true
-	case !s.can.Resume || !p.resuming:
+	case !s.can.Resume || !p.overlap.isOpen:
 		return false
 	}
 	if e.ID == p.partial {
 		p.partial = ""
 	}
 	if p.repeats.known(topic, e, func() bool { return s.isLogged(topic, e) }) {
-		p.overlap = true // the cursor stays: it is already after this event
+		p.overlap.hasRepeats = true // the cursor stays: it is already after this event
 		return true
 	}
 	if e.ID != "" { // otherwise it can be a greeting
 		p.repeats.finish(topic)
-		p.resuming = p.partial != ""
+		p.overlap.isOpen = p.partial != ""
 	}
 	return false
 }

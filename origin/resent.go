@@ -62,13 +62,13 @@ func (reason gapReason) isResendable() bool {
 
 // mayPrecedeGap reports whether the connection has resumed, and has brought no new id so far.
 func (p *pull) mayPrecedeGap() bool {
-	return !p.resent.hasContinued && p.resumedFrom != "" && p.resent.gappedAt.IsZero() && p.source.Store != nil
+	return !p.resent.hasContinued && p.conn.resumedFrom != "" && p.resent.gappedAt.IsZero() && p.source.Store != nil
 }
 
 // noteResentValue is called for each event, when it is known whether the pull drops it as a repeat.
 func (p *pull) noteResentValue(topic string, e *sse.Event, isRepeat bool) {
 	r, s := &p.resent, p.source
-	isNew := e.ID != "" && !isRepeat && !p.inEcho
+	isNew := e.ID != "" && !isRepeat && !p.conn.message.isEcho
 	if isNew && p.mayPrecedeGap() {
 		*r = resent{hasContinued: true}
 	}
@@ -76,7 +76,7 @@ func (p *pull) noteResentValue(topic string, e *sse.Event, isRepeat bool) {
 		return
 	}
 	isValue := e.Key != "" && !e.Remove && !p.bases.merging && (s.Snapshot == "" || s.Updates != "")
-	mayBeDropped := isRepeat || e.ID != "" && p.arrived.Sub(r.gappedAt) < resendTime
+	mayBeDropped := isRepeat || e.ID != "" && p.conn.arrived.Sub(r.gappedAt) < resendTime
 	if !isValue || r.count >= maxNamed || !r.gappedAt.IsZero() && !mayBeDropped {
 		return
 	}
@@ -89,8 +89,8 @@ func (p *pull) noteResentValue(topic string, e *sse.Event, isRepeat bool) {
 	r.count -= len(r.values[topic])
 	r.values[topic][hashKey(e.Key)] = valueDigest(e)
 	r.count += len(r.values[topic])
-	r.unchecked[topic], r.sentAt = true, p.arrived
-	if p.inResumeEvent {
+	r.unchecked[topic], r.sentAt = true, p.conn.arrived
+	if p.conn.message.isResumeEvent {
 		r.noteLast(topic, e)
 	}
 }
@@ -165,7 +165,7 @@ func (p *pull) noteResentSnapshot(ctx context.Context, outputs []Output) {
 		}
 	}
 	if len(kept) > 0 {
-		r.messages, r.sentAt = append(r.messages, kept), p.arrived
+		r.messages, r.sentAt = append(r.messages, kept), p.conn.arrived
 	}
 	if r.bytes > p.source.MaxMessage {
 		r.messages = nil
@@ -183,7 +183,7 @@ func (p *pull) renewSnapshots(ctx context.Context, outputs []Output) {
 		}
 		topic := p.address(&o.Event)
 		switch {
-		case o.Kind == OutputSnapshot && r.gapped.has(topic) && p.arrived.Sub(r.gappedAt) < resendTime:
+		case o.Kind == OutputSnapshot && r.gapped.has(topic) && p.conn.arrived.Sub(r.gappedAt) < resendTime:
 			if restated == nil {
 				restated = map[string]bool{}
 			}
@@ -213,12 +213,12 @@ func (p *pull) noteResendableGap(ctx context.Context, topic string, reason gapRe
 		return nil
 	}
 	// Ids show only later that they have begun again. The origin's own gap is about the time at which it comes.
-	if reason == gapOrigin && p.arrived.Sub(r.sentAt) >= backlogPause || !r.gappedAt.IsZero() {
+	if reason == gapOrigin && p.conn.arrived.Sub(r.sentAt) >= backlogPause || !r.gappedAt.IsZero() {
 		*r = resent{gapped: r.gapped}
 	}
 	messages := r.messages
 	r.gapped.add(topic)
-	r.gappedAt, r.messages = p.arrived, nil
+	r.gappedAt, r.messages = p.conn.arrived, nil
 	if len(messages) == 0 || p.repair.holdsPlace() { // a response has newer values
 		return nil
 	}
@@ -240,8 +240,9 @@ func (p *pull) noteResendableGap(ctx context.Context, topic string, reason gapRe
 
 // applyAsEcho applies outputs that are no sign of the origin's life.
 func (p *pull) applyAsEcho(ctx context.Context, outputs []Output) error {
-	defer func(inEcho, restating bool) { p.inEcho, p.restating = inEcho, restating }(p.inEcho, p.restating)
-	p.inEcho = true
+	m := &p.conn.message
+	defer func(isEcho, hasSnapshot bool) { m.isEcho, m.hasSnapshot = isEcho, hasSnapshot }(m.isEcho, m.hasSnapshot)
+	m.isEcho = true
 	return p.apply(ctx, outputs)
 }
 
@@ -285,7 +286,7 @@ func (p *pull) republishResent(ctx context.Context) (time.Time, error) {
 	err = p.flush(ctx)
 	p.batch = batch{}
 	for _, topic := range republished { // these events have ended the owner's search for repeats
-		if sink := p.source.optional.repeats; sink != nil && p.arrived.Sub(r.gappedAt) < resendTime {
+		if sink := p.source.optional.repeats; sink != nil && p.conn.arrived.Sub(r.gappedAt) < resendTime {
 			sink.ExpectRepeats(topic)
 		}
 	}

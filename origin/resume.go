@@ -17,7 +17,7 @@ import (
 // checkOpening reports the loss that a new connection shows before its first message.
 func (p *pull) checkOpening(ctx context.Context, resumed bool) error {
 	var resumedAt string
-	if response := p.reader.response; response != nil {
+	if response := p.conn.reader.response; response != nil {
 		resumedAt = response.resumedAt()
 	}
 	l, s := &p.losses, p.source
@@ -39,7 +39,7 @@ func (p *pull) checkOpening(ctx context.Context, resumed bool) error {
 // checkEnd is for a topic that has ended while nobody pulled it. If the origin was not asked for a replay, the
 // topic's last events may be missing.
 func (p *pull) checkEnd(ctx context.Context) error {
-	if !p.awaitsReplay || p.newest == "" {
+	if !p.opener.awaitsReplay || p.newest == "" {
 		return nil
 	}
 	if loss := cmp.Or(p.continuity.Opened(""), p.continuity.Event()); loss != continuity.None {
@@ -61,7 +61,7 @@ func (p *pull) checkProof(ctx context.Context) {
 
 // noteAccepted makes the next connection without an id a loss, if this one could bring events.
 func (p *pull) noteAccepted() {
-	if !p.continuity.IsConnected() && !p.reader.isWaiting && !p.keys.isIdle() {
+	if !p.continuity.IsConnected() && !p.conn.reader.isWaiting && !p.keys.isIdle() {
 		p.continuity.Accepted()
 		p.saveBookmark()
 	}
@@ -87,16 +87,15 @@ func (p *pull) checkID(ctx context.Context, m *sse.Event, outputs []Output) erro
 		p.continuity.Reported()
 	}
 	if m.ID == "" {
-		p.inEcho = false
 		return nil
 	}
 	seen := continuity.New
 	if isSuspect, isInherited := p.continuity.Suspects(m.ID); isSuspect {
 		seen = p.recognize(ctx, outputs, isInherited)
 	}
-	loss, missing := p.continuity.Message(m.ID, seen, p.waited)
-	p.waited = 0
-	p.inEcho = p.isEcho(ctx, m.ID, outputs)
+	loss, missing := p.continuity.Message(m.ID, seen, p.conn.waited)
+	p.conn.waited = 0
+	p.conn.message.isEcho = p.isEcho(ctx, m.ID, outputs)
 	p.checkProof(ctx)
 	return p.reportIDs(ctx, m.ID, loss, missing)
 }
@@ -109,7 +108,7 @@ const echoTime = 5 * time.Second
 // sure and drop it, but it must not pass for a sign of life.
 func (p *pull) isEcho(ctx context.Context, id string, outputs []Output) bool {
 	isOld := id == p.caller.cursor || p.continuity.IsBehind()
-	if !isOld || p.echoUntil.IsZero() || p.arrived.After(p.echoUntil) {
+	if !isOld || p.overlap.echoUntil.IsZero() || p.conn.arrived.After(p.overlap.echoUntil) {
 		return false
 	}
 	return p.recognize(ctx, outputs, true) != continuity.New
@@ -117,7 +116,7 @@ func (p *pull) isEcho(ctx context.Context, id string, outputs []Output) bool {
 
 // checkBareID is checkID for an id that has come without a message, at the end of a read.
 func (p *pull) checkBareID(ctx context.Context) error {
-	id := p.reader.place
+	id := p.conn.reader.place
 	if id == p.passedID || id == p.continuity.Cursor() {
 		return nil
 	}
@@ -175,7 +174,7 @@ func (p *pull) describeAttempt(began time.Time, resumed bool, r Reader, err erro
 		a.Status, a.IsEmpty, a.Advised = http.StatusOK, true, empty.hasRetryAfter
 	} else if response, ok := r.(responseReader); ok {
 		a.Status, a.Advised = http.StatusOK, response.isAdvised()
-		a.IsEmpty = errors.Is(err, io.EOF) && !p.hasMessages && p.continuity.Request() == p.caller.last.After
+		a.IsEmpty = errors.Is(err, io.EOF) && !p.conn.hasMessages && p.continuity.Request() == p.caller.last.After
 	}
 	return a
 }

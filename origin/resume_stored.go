@@ -16,13 +16,13 @@ type storedLog struct {
 // mayBeStored reports whether an earlier pull may have committed an event. It finds what the Log cannot: events of a
 // topic that only other relays have, and mapped ones, whose ids from the origin only the topic's owner can compare.
 func (p *pull) mayBeStored(ctx context.Context, topic string, e sse.Event) bool {
-	log, isRead := p.stored[topic]
+	log, isRead := p.overlap.stored[topic]
 	if !isRead && p.source.Store != nil {
 		log = p.readStored(ctx, topic)
-		if p.stored == nil {
-			p.stored = map[string]storedLog{}
+		if p.overlap.stored == nil {
+			p.overlap.stored = map[string]storedLog{}
 		}
-		p.stored[topic] = log
+		p.overlap.stored[topic] = log
 	}
 	if _, isStored := log.digests[p.storedDigest(e)]; isStored {
 		return true

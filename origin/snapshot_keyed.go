@@ -152,7 +152,7 @@ func (p *pull) removeUnlisted(ctx context.Context, listings map[string]*listing)
 			p.batch.restate(topic, Restatement{Empty: true})
 		}
 		// The snapshot may be a repeat that has not been recognised. What follows it must then be published again.
-		p.anonymous = p.anonymous || l.witness == "" && p.resuming && p.batch.has(topic)
+		p.conn.anonymous = p.conn.anonymous || l.witness == "" && p.overlap.isOpen && p.batch.has(topic)
 	}
 	if err := p.flush(ctx); err != nil {
 		return err

@@ -46,14 +46,10 @@ func (e *transformError) Unwrap() error { return e.err }
 // transformState is what a pull keeps for Source.Transform.
 type transformState struct {
 	interpreter Interpreter
-	interpreted bool // the current message has the interpreter's outputs
-	resumedFrom string
 	ownCursor   bool // the program says where to resume, and the origin's ids do not
 	fetches     fetches
 	bases       bases
 	shared      map[string]bool // by topic, whether another feed wrote to it at the last snapshot
-	restating   bool            // the current message has a snapshot
-	anonymous   bool            // this connection's keyed events get no ids, so that none is dropped as a repeat
 }
 
 // setUpTransform prepares a new pull.
@@ -76,8 +72,8 @@ func (s *Source) maps() bool { return s.Mapper != nil || s.Transform != nil }
 // noteRequest is called after each connection or poll.
 func (p *pull) noteRequest() {
 	r := &p.caller.last
-	p.resumedFrom = r.After
-	p.fetches.begin(r.URL, r.After != "" && p.source.can.Poll == 0)
+	p.conn.url, p.conn.resumedFrom = r.URL, r.After
+	p.fetches.begin(r.After != "" && p.source.can.Poll == 0)
 }
 
 // beginTransform is called when a connection is made, and its gap is committed.
@@ -91,9 +87,9 @@ func (p *pull) beginTransform(ctx context.Context, resumed bool) {
 		fetching.SetFetch(func(link string) ([]byte, error) { return p.fetch(ctx, link) })
 	}
 	if p.keys != nil {
-		p.keys.memory = remembering
+		p.keys.conn.memory = remembering
 	}
-	if p.anonymous = false; !resumed && s.can.Poll == 0 && (p.losses.begun || len(p.bases.tables) > 0 || s.mergesAll()) {
+	if !resumed && s.can.Poll == 0 && (p.losses.begun || len(p.bases.tables) > 0 || s.mergesAll()) {
 		p.bases.gap("")
 	}
 }
@@ -101,7 +97,7 @@ func (p *pull) beginTransform(ctx context.Context, resumed bool) {
 // transform appends the outputs of a message.
 func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Output {
 	var fetch PageFunc
-	if pages := p.reader.pages; pages != nil && p.source.can.Poll > 0 {
+	if pages := p.conn.reader.pages; pages != nil && p.source.can.Poll > 0 {
 		fetch = func(base, link string) (address string, body []byte, err error) {
 			p.callForMessage(ctx, func(*caller) { address, body, err = pages.Page(ctx, base, link) })
 			if observe := p.source.Observe; observe != nil && err == nil {
@@ -113,15 +109,15 @@ func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Outpu
 	if p.isAbandoned(&m) {
 		return dst
 	}
-	p.fetches.room = p.source.MaxMessage
-	all, err := p.interpreter.Interpret(dst, m, p.resumedFrom, fetch)
+	p.conn.message.fetchRoom = p.source.MaxMessage
+	all, err := p.interpreter.Interpret(dst, m, p.conn.resumedFrom, fetch)
 	if p.fetches.failure != nil {
 		return p.abandon(dst, all[len(dst):], &m)
 	}
 	if err != nil {
 		return append(dst, lost("", &transformError{err}))
 	}
-	p.interpreted = true
+	p.conn.message.isInterpreted = true
 	outputs, id := all[len(dst):], m.ID
 	if len(outputs) == 0 && p.source.can.Poll == 0 {
 		p.unmapped(errNoOutput)
@@ -148,17 +144,15 @@ func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Outpu
 	return all
 }
 
-// followReader moves the cursor to the Reader's place, unless a Transform keeps it.
-func (p *pull) followReader() {
-	if place := p.reader.place; p.source.Transform == nil || !p.ownCursor && place != "" {
-		p.follow(place)
-	}
+// isTruncatedPoll reports whether the message just interpreted is only some of a list's pages.
+func (p *pull) isTruncatedPoll() bool {
+	links := p.conn.reader.links
+	return links != nil && links.lacksNextPage() && !sawLastPage(p.interpreter)
 }
 
-// send passes a Transform's message to the provider.
-func (p *pull) send(ctx context.Context, text string) error {
-	if to := p.reader.sender; to != nil {
-		return to.Send(ctx, text)
+// followReader moves the cursor to the Reader's place, unless a Transform keeps it.
+func (p *pull) followReader() {
+	if place := p.conn.reader.place; p.source.Transform == nil || !p.ownCursor && place != "" {
+		p.follow(place)
 	}
-	return errors.New("the feed's transport cannot send")
 }

@@ -14,7 +14,7 @@ import (
 // judge is called when an attempt has ended, before health.Ended.
 func (p *pull) judge(err error) (_ health.Verdict, cause error) {
 	_, isReported := errors.AsType[*ProviderError](err)
-	return p.health.Judge(err, p.hasOriginFailed || isReported)
+	return p.health.Judge(err, p.conn.hasOriginFailed || isReported)
 }
 
 // reportVerdict takes the wait before the next attempt, and returns what is left of it. isSooner says that the Log
