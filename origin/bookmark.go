@@ -93,11 +93,11 @@ func (p *pull) saveBookmark() {
 
 func (p *pull) bookmark() Bookmark {
 	known := p.continuity.Bookmark()
-	place := Place{Cursor: known.Cursor, Begun: p.losses.begun}
+	place := Place{Cursor: known.Cursor, Begun: p.begun}
 	return Bookmark{Place: place, Connected: known.Connected, Numbering: known.Numbering.String()}
 }
 
-func (p *pull) place() Place { return Place{Cursor: p.continuity.Cursor(), Begun: p.losses.begun} }
+func (p *pull) place() Place { return Place{Cursor: p.continuity.Cursor(), Begun: p.begun} }
 
 // silenceSince returns the time since a Bookmark's LastEvent, which another clock may have given.
 func silenceSince(lastEvent time.Time) time.Duration {

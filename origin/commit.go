@@ -98,16 +98,8 @@ func (p *pull) flush(ctx context.Context) (err error) {
 	if err := p.markBlankGroups(ctx, groups); err != nil {
 		return err
 	}
-	var owed []string
-	for _, g := range groups {
-		if _, isOwed := p.losses.owedBeforeEvent(g.topic); isOwed {
-			owed = append(owed, g.topic)
-		}
-	}
-	if len(owed) > 0 {
-		if err := p.gapWhereOwed(ctx, owed, p.losses.owedBeforeEvent); err != nil {
-			return err
-		}
+	if err := p.gapBeforeEvents(ctx, groups); err != nil {
+		return err
 	}
 	if showsLife {
 		p.saver.noteNews()
@@ -123,7 +115,7 @@ func (p *pull) flush(ctx context.Context) (err error) {
 	}
 	if err != nil {
 		p.health.Stalled(health.CommitFailed)
-		p.partial = p.lastID
+		p.noteFailedCommit()
 		return err
 	}
 	if showsLife {
@@ -135,6 +127,15 @@ func (p *pull) flush(ctx context.Context) (err error) {
 	p.advance(place)
 	return nil
 }
+
+// flushRefreshes is flush for a batch that only repeats values.
+func (p *pull) flushRefreshes(ctx context.Context) error {
+	defer p.discard() // flush leaves an empty batch as it is
+	p.batch.refreshes = true
+	return p.flush(ctx)
+}
+
+func (p *pull) discard() { p.batch = batch{} }
 
 // written is what Sink.Append returned for a group.
 type written struct {
@@ -216,9 +217,7 @@ func (p *pull) committed(topic string, events []sse.Event, id string, doubts map
 	p.keys.noteValues(events, gapped)
 	metrics.events.Add(float64(len(events)))
 	p.newest = id
-	if p.unread != nil && (len(p.unread) < maxNamed || p.unread[topic] != "") {
-		p.unread[topic] = id
-	}
+	p.noteUnread(topic, id)
 	if last := events[len(events)-1].ID; last != "" && id != last && !gapped && !p.source.maps() {
 		metrics.replaced.Inc()
 		if !p.conn.replaced { // log it once for each connection

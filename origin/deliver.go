@@ -1,7 +1,6 @@
 package origin
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -64,11 +63,10 @@ func (p *pull) begin(ctx context.Context, resumed bool) error {
 }
 
 // resumeEarlier is called if an earlier pull brought events.
-func (p *pull) resumeEarlier() { p.losses.begun, p.losses.inherited = true, true }
+func (p *pull) resumeEarlier() { p.begun, p.inherited = true, true }
 
-// deliver adds an event to the batch. original is its data before any merging. After an error the caller must reconnect.
-func (p *pull) deliver(ctx context.Context, e *sse.Event, original []byte) error {
-	metrics := p.source.Metrics
+// route takes an event to its topic, or acts on it if it is a control event.
+func (p *pull) route(ctx context.Context, e *sse.Event, original []byte) error {
 	topic := p.address(e)
 	if topic == "" && (e.Topic != "" || !e.Control()) {
 		p.drop(droppedAddress, foreignTopic(e.Topic))
@@ -80,18 +78,22 @@ func (p *pull) deliver(ctx context.Context, e *sse.Event, original []byte) error
 		}
 		return p.control(ctx, topic, e)
 	}
+	return p.deliver(ctx, topic, e, original)
+}
+
+// deliver adds an event to the batch. original is its data before any merging. After an error the caller must reconnect.
+func (p *pull) deliver(ctx context.Context, topic string, e *sse.Event, original []byte) error {
 	if loss := p.continuity.Event(); loss != continuity.None {
 		if err := p.gap(ctx, topic, p.holeHere(gapReason(loss))); err != nil {
 			return err
 		}
 		p.continuity.Reported()
 	}
-	p.lastID = cmp.Or(e.ID, p.lastID)
 	p.conn.hasEvents = true
 	isRepeat := p.isRepeat(topic, e)
 	p.noteResentValue(topic, e, isRepeat)
 	if isRepeat {
-		metrics.repeats.Inc()
+		p.source.Metrics.repeats.Inc()
 		return nil
 	}
 	if err := p.noteIncrement(ctx, e); err != nil {
@@ -129,7 +131,7 @@ func (p *pull) control(ctx context.Context, topic string, e *sse.Event) error {
 		_ = json.Unmarshal(e.Data, &data)
 		h := p.holeHere(gapOrigin)
 		h.oldestID = data.OldestID
-		return p.reportLoss(ctx, topic, h)
+		return p.reportResendable(ctx, topic, h)
 	case sse.TypeEnd:
 		if p.topic != "" || topic == "" {
 			return errEnded
@@ -154,7 +156,7 @@ func (p *pull) follow(place string) {
 		p.batch.place = place
 		return
 	}
-	if (!p.overlap.isOpen || !p.overlap.hasRepeats) && place != p.continuity.Cursor() {
+	if !p.isRepeating() && place != p.continuity.Cursor() {
 		p.advance(place)
 	}
 }

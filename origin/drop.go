@@ -119,8 +119,8 @@ func gapReasonOf(why error) gapReason {
 }
 
 // unmapped is called for a stream's message of which nothing could be mapped.
-func (p *pull) unmapped(why error) {
-	if err := p.health.Unmapped(p.conn.arrived, why); err != nil && p.source.mayWarn() {
+func (p *pull) unmapped(arrived time.Time, why error) {
+	if err := p.health.Unmapped(arrived, why); err != nil && p.source.mayWarn() {
 		p.log.Warn("feed stopped matching its mapping", "error", p.source.Describe(err))
 	}
 }

@@ -112,8 +112,8 @@ func (s *Source) newTopicPull(ctx context.Context, topic string, at Bookmark, op
 	url := expandURL(s.Template, s.Prefix, topic)
 	p := s.newPull(topic, []string{url}, s.start(ctx, topic, at, stored), s.template.lastPause(topic), silence)
 	p.newest = newest
-	p.losses.begun = at.Begun || newest != "" || last.newest != ""
-	if !p.losses.begun {
+	p.begun = at.Begun || newest != "" || last.newest != ""
+	if !p.begun {
 		p.caller.session.Unproven()
 	}
 	return p

@@ -43,7 +43,7 @@ func (p *pull) holeHere(reason gapReason) hole {
 // noteEvent is called when a topic has a new event.
 func (p *pull) noteEvent(topic string) {
 	l := &p.losses
-	l.begun = true
+	p.begun = true
 	delete(l.gapped, topic)
 	if p.repair != nil {
 		delete(p.repair.gapped, topic)
@@ -62,20 +62,20 @@ func (p *pull) beginBacklog(h hole) {
 	}
 }
 
-// caughtUp counts time in which the origin had nothing to send.
-func (p *pull) caughtUp(ctx context.Context, waited time.Duration) error {
-	l, s := &p.losses, p.source
-	mayLackTopics := s.Index == nil && (l.inherited || l.open.len() == maxNamed)
+// countPause takes time in which the origin had nothing to send, and reports whether that ends a backlog.
+func (p *pull) countPause(waited time.Duration) (endsBacklog bool) {
+	l := &p.losses
+	mayLackTopics := p.source.Index == nil && (p.inherited || l.open.len() == maxNamed)
 	if l.backlog.reason == "" || mayLackTopics {
-		return nil
+		return false
 	}
 	l.waited += waited
-	if _, isOwed := l.repeats.owed[""]; isOwed || l.waited < backlogPause {
-		return nil
-	}
-	if err := p.flush(ctx); err != nil { // what came before belongs to the backlog
-		return err
-	}
+	_, isOwed := l.repeats.owed[""]
+	return !isOwed && l.waited >= backlogPause
+}
+
+func (p *pull) endBacklog() {
+	l, s := &p.losses, p.source
 	l.backlog = hole{}
 	s.Backlog.Store(false)
 	p.save()
@@ -83,21 +83,33 @@ func (p *pull) caughtUp(ctx context.Context, waited time.Duration) error {
 		maps.DeleteFunc(l.gapped, func(topic string, _ uint64) bool { return !p.isNamed(topic) })
 		l.open, l.listed = newRecent[struct{}](maxNamed), false
 	}
+}
+
+// caughtUp counts time in which the origin had nothing to send.
+func (p *pull) caughtUp(ctx context.Context, waited time.Duration) error {
+	if !p.countPause(waited) {
+		return nil
+	}
+	if err := p.flush(ctx); err != nil { // what came before belongs to the backlog
+		return err
+	}
+	p.endBacklog()
 	return nil
 }
 
 func (p *pull) isNamed(topic string) bool { return slices.Contains(p.constantTopics(), topic) }
 
-// reportLoss reports missing events in one topic, or if that is "", in all topics of the feed.
+// reportLoss reports missing events in one topic, or if that is "", in all topics of the feed. If the
+// reason may be resendable, call reportResendable instead.
 func (p *pull) reportLoss(ctx context.Context, topic string, h hole) error {
 	isRepaired, err := p.repairLoss(ctx, topic, h)
 	if !isRepaired {
 		err = p.reportUnrepaired(ctx, topic, h)
 	}
-	if err != nil || p.source.can.Poll > 0 {
-		return err
+	if err == nil && p.source.can.Poll == 0 && !p.source.expectsResent(h.reason) {
+		p.resent = resent{hasContinued: true}
 	}
-	return p.noteResendableGap(ctx, topic, h.reason)
+	return err
 }
 
 func (p *pull) reportUnrepaired(ctx context.Context, topic string, h hole) error {
@@ -146,7 +158,7 @@ func (p *pull) outdate(ctx context.Context, topic string, h hole) error {
 			}
 			topics = append(topics, listed...)
 		}
-	case index == nil && l.inherited:
+	case index == nil && p.inherited:
 		topics = append(topics, slices.DeleteFunc(p.storedTopics(ctx, false), l.isGapped)...)
 	}
 	if err := p.gapIn(ctx, l.open.appendKeys(topics), h); err != nil {
@@ -181,6 +193,8 @@ func (p *pull) repeatGaps(ctx context.Context) error {
 	return nil
 }
 
+func (p *pull) owesGaps() bool { return len(p.losses.repeats.owed) > 0 }
+
 // topicsWithReaders returns the topics that the feed names, and those that have viewers.
 func (p *pull) topicsWithReaders(ctx context.Context) ([]string, error) {
 	topics := slices.Clone(p.constantTopics())
@@ -212,6 +226,20 @@ func (p *pull) gapWhereOwed(ctx context.Context, topics []string, owed func(topi
 		}
 	}
 	return nil
+}
+
+// gapBeforeEvents commits the gaps that must precede a batch.
+func (p *pull) gapBeforeEvents(ctx context.Context, groups []group) error {
+	var owed []string
+	for _, g := range groups {
+		if _, isOwed := p.losses.owedBeforeEvent(g.topic); isOwed {
+			owed = append(owed, g.topic)
+		}
+	}
+	if len(owed) == 0 {
+		return nil
+	}
+	return p.gapWhereOwed(ctx, owed, p.losses.owedBeforeEvent)
 }
 
 // repeatGapsIfDue is for a pull that waits for its origin. It returns when to call it again; zero = never.
@@ -270,6 +298,7 @@ func (p *pull) gapIn(ctx context.Context, topics []string, h hole) (failed error
 			p.repair.noteTold(topic)
 		default:
 			told++
+			p.begun = true
 			p.losses.noteGap(now, topic)
 			if id, _ := p.source.newest(topic); id != "" {
 				p.newest = id // the gap is an event, too

@@ -29,10 +29,6 @@ const (
 // losses says which topics a pull still owes a gap. It has no I/O and no clock. Which topics end with a gap
 // in the long run, only their logs know; see Index.
 type losses struct {
-	begun     bool // the feed has committed an event or a gap
-	inherited bool // an earlier pull has
-	searched  bool // inheritTopics has run
-
 	// round counts the reads from the origin. A gap covers all losses of the round in which it is committed.
 	round  uint64
 	gapped map[string]uint64 // topics without an event since this pull's last gap in them, and its round
@@ -74,7 +70,7 @@ func (l *losses) isGapped(topic string) bool {
 
 // noteGap is called when a topic has got a gap.
 func (l *losses) noteGap(now time.Time, topic string) {
-	l.begun, l.gapped[topic], l.repeats.lastGap = true, l.round, now
+	l.gapped[topic], l.repeats.lastGap = l.round, now
 	l.open.remove(topic)
 	delete(l.repeats.owed, topic)
 }

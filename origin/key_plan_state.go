@@ -36,7 +36,7 @@ func (p *pull) repairState(ctx context.Context) (err error) {
 	for _, key := range repairs.Remove {
 		e := values[key]
 		p.add(p.topic, removal(sse.Event{Type: e.Type, Key: key, Data: e.Data}))
-		delete(p.polls.restated, p.topic) // the other keys may fit now
+		p.allowRestating(p.topic) // the other keys may fit now
 	}
 	if repairs.Completes && len(repairs.Repeat) == 0 {
 		p.restateEmpty(p.topic, state)
@@ -48,9 +48,7 @@ func (p *pull) repairState(ctx context.Context) (err error) {
 	if repairs.Completes && len(repairs.Repeat) > 0 {
 		p.batch.restate(p.topic, Restatement{Keys: len(repairs.Repeat)})
 	}
-	p.batch.refreshes = true
-	err = p.flush(ctx)
-	p.batch = batch{}
+	err = p.flushRefreshes(ctx)
 	if err == nil {
 		k.Repaired()
 		k.hasCompared = true
@@ -63,7 +61,7 @@ func (p *pull) stateToRepair(ctx context.Context) (State, error) {
 	if !p.keys.hasCompared {
 		return p.currentState(ctx, p.topic)
 	}
-	if newest, _ := p.source.newest(p.topic); newest == "" && !p.losses.begun { // reading would open an empty log
+	if newest, _ := p.source.newest(p.topic); newest == "" && !p.begun { // reading would open an empty log
 		return State{}, nil
 	}
 	states, err := p.states(ctx, []string{p.topic})

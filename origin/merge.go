@@ -252,7 +252,7 @@ func (p *pull) applyItem(ctx context.Context, o *Output) error {
 		return err
 	}
 	if isBare { // its base stays, as the key's last whole value
-		err := p.deliver(ctx, e, original)
+		err := p.route(ctx, e, original)
 		p.batch.doubt(p.address(e), e.Key)
 		return err
 	}
@@ -262,7 +262,7 @@ func (p *pull) applyItem(ctx context.Context, o *Output) error {
 	if o.Kind != OutputItem {
 		return p.applyOne(ctx, o)
 	}
-	return p.deliver(ctx, e, original)
+	return p.route(ctx, e, original)
 }
 
 // applyLoss reports a loss, and keeps later patches from building on it.

@@ -106,7 +106,7 @@ func (p *pull) apply(ctx context.Context, outputs []Output) error {
 	case items > 0:
 		p.health.Mapped()
 	case unusable != nil:
-		p.unmapped(unusable)
+		p.unmapped(p.conn.arrived, unusable)
 	}
 	p.conn.message.hasSnapshot = snapshots > 0
 	if p.conn.message.hasSnapshot {

@@ -44,6 +44,10 @@ type pull struct {
 	repair *repair
 	isOpen bool // it counts as an open stream
 
+	begun     bool // the feed has committed an event or a gap
+	inherited bool // an earlier pull has
+	searched  bool // inheritTopics has run
+
 	conn connState
 }
 
@@ -282,7 +286,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 // goroutine, and sees to those meanwhile. So wait must not use the pull, and with a KeyPlan the batch must be empty.
 func (p *pull) call(ctx context.Context, wait func(*caller)) {
 	defer p.saveWait()
-	if p.keys == nil && len(p.losses.repeats.owed) == 0 {
+	if p.keys == nil && !p.owesGaps() {
 		wait(p.caller)
 		return
 	}

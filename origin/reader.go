@@ -169,7 +169,7 @@ func (p *pull) awaitRead(ctx, connection context.Context) {
 		p.awaitReadWithKeys(ctx, connection)
 	case p.repair.isPending(), p.resent.isPending():
 		p.awaitReadAndFollowUp(ctx, connection)
-	case len(p.losses.repeats.owed) > 0:
+	case p.owesGaps():
 		p.awaitReadInCall(ctx, connection)
 	default:
 		p.conn.reader.fill(connection, p.conn.queue)

@@ -91,13 +91,19 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScop
 			delete(items, topic)
 			delete(p.polls.restated, topic)
 			delete(p.polls.rounds, topic)
-			delete(p.unread, topic)
+			p.forgetUnread(topic)
 			p.losses.forget(topic)
 		}
 	}
 	p.polls.previous = items
 	return nil
 }
+
+// forgetPolls makes the next comparison a first one.
+func (p *pull) forgetPolls() { p.polls = polls{restated: map[string]time.Time{}} }
+
+// allowRestating lifts restateEvery for a topic's next poll.
+func (p *pull) allowRestating(topic string) { delete(p.polls.restated, topic) }
 
 // withoutOutdated omits the items' values from before a gap. They are then published again, which
 // makes the state complete.

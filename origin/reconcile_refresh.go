@@ -62,10 +62,9 @@ func (p *pull) flushWithRefreshes(ctx context.Context, items map[string][]sse.Ev
 		for topic, events := range due {
 			for _, e := range events {
 				p.add(topic, e)
-				p.batch.refreshes = true
 			}
 		}
-		err = p.flush(ctx)
+		err = p.flushRefreshes(ctx)
 	}
 	if err != nil {
 		p.polls.rounds = nil

@@ -223,7 +223,7 @@ func (p *pull) startRepair(ctx context.Context) error {
 			blank = append(blank, topics[i])
 		}
 	}
-	if !p.losses.begun && !hasValues {
+	if !p.begun && !hasValues {
 		r.blank = map[string]bool{}
 		if blank, err = p.topicsWithReaders(ctx); err != nil {
 			return err
@@ -232,7 +232,7 @@ func (p *pull) startRepair(ctx context.Context) error {
 	if err := p.markBlank(ctx, blank); err != nil {
 		return err
 	}
-	if !p.losses.begun || !hasValues || len(r.partial)+len(blank) > 0 {
+	if !p.begun || !hasValues || len(r.partial)+len(blank) > 0 {
 		r.noteGap("", time.Now())
 	} else if slices.ContainsFunc(states, hasHarmlessGap) { // its differences, or its repeated request, may be missing
 		r.noteLoss("", time.Now())

@@ -16,7 +16,9 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 	response := r.response
 	r.response, r.isApplying = nil, true
 	defer func() {
-		r.isApplying, p.batch, p.polls = false, batch{}, polls{}
+		r.isApplying = false
+		p.discard()
+		p.forgetPolls()
 		if err != nil {
 			r.requests.want(r.lostAt)
 		}
@@ -31,7 +33,6 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	p.polls = polls{restated: map[string]time.Time{}}
 	isWhole := len(lacking) == 0
 	var emptied []string // partial topics that have no key, and no event to say that they are complete
 	for i, topic := range topics {
@@ -44,8 +45,7 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 			emptied = append(emptied, topic)
 		}
 	}
-	p.batch.refreshes = true
-	if err := p.flush(ctx); err != nil {
+	if err := p.flushRefreshes(ctx); err != nil {
 		return err
 	}
 	if err := p.gapIn(ctx, emptied, hole{effect: completes}); err != nil {
@@ -67,8 +67,7 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 	if err := p.publishWithheld(ctx); err != nil {
 		return err
 	}
-	p.batch.refreshes = true
-	if err := p.flush(ctx); err != nil {
+	if err := p.flushRefreshes(ctx); err != nil {
 		return err
 	}
 	p.explainResponse(response, losses, isWhole)

@@ -1,6 +1,7 @@
 package origin
 
 import (
+	"cmp"
 	"hash/maphash"
 	"math"
 	"time"
@@ -49,6 +50,7 @@ func (p *pull) beginOverlap(resumed bool) {
 // isRepeat reports whether an event is committed already and the origin has sent it again.
 func (p *pull) isRepeat(topic string, e *sse.Event) bool {
 	s := p.source
+	p.lastID = cmp.Or(e.ID, p.lastID)
 	switch {
 	case s.can.UniqueIDs && p.repeats.has(topic, e):
 		return true
@@ -68,6 +70,11 @@ func (p *pull) isRepeat(topic string, e *sse.Event) bool {
 	}
 	return false
 }
+
+// isRepeating reports whether the origin has sent repeats, and may send more.
+func (p *pull) isRepeating() bool { return p.overlap.isOpen && p.overlap.hasRepeats }
+
+func (p *pull) noteFailedCommit() { p.partial = p.lastID }
 
 // wouldRepeat is like isRepeat for an event right after a reconnect, and changes nothing.
 func (p *pull) wouldRepeat(topic string, e *sse.Event) bool {

@@ -50,12 +50,12 @@ type resent struct {
 	renewed  map[string]bool // after a gap: the topics in which a snapshot and its repeats are published again
 }
 
-// isResendable reports whether the origin may send its values again after a gap with this reason. If data was
+// expectsResent reports whether the origin may send its values again after a gap with this reason. If data was
 // dropped, or has been skipped in a replay, an old value proves nothing.
-func (reason gapReason) isResendable() bool {
+func (s *Source) expectsResent(reason gapReason) bool {
 	switch reason {
 	case gapOrigin, gapNoID, gapReason(continuity.Refused), gapReason(continuity.FellBack):
-		return true
+		return s.Store != nil && s.can.Poll == 0
 	}
 	return false
 }
@@ -205,20 +205,25 @@ func (r *resent) renew(topic string) {
 	r.renewed[topic] = true
 }
 
-// noteResendableGap is called when a loss has its gap. topic is "" for all.
-func (p *pull) noteResendableGap(ctx context.Context, topic string, reason gapReason) error {
-	r := &p.resent
-	if !reason.isResendable() || p.source.Store == nil {
-		*r = resent{hasContinued: true}
-		return nil
-	}
+// noteGap is called when a resendable loss has its gap. topic is "" for all. It returns the messages to apply again.
+func (r *resent) noteGap(topic string, reason gapReason, arrived time.Time) [][]Output {
 	// Ids show only later that they have begun again. The origin's own gap is about the time at which it comes.
-	if reason == gapOrigin && p.conn.arrived.Sub(r.sentAt) >= backlogPause || !r.gappedAt.IsZero() {
+	if reason == gapOrigin && arrived.Sub(r.sentAt) >= backlogPause || !r.gappedAt.IsZero() {
 		*r = resent{gapped: r.gapped}
 	}
 	messages := r.messages
 	r.gapped.add(topic)
-	r.gappedAt, r.messages = p.conn.arrived, nil
+	r.gappedAt, r.messages = arrived, nil
+	return messages
+}
+
+// reportResendable reports a loss, and then applies the snapshots again that the origin has repeated just before it.
+func (p *pull) reportResendable(ctx context.Context, topic string, h hole) error {
+	if err := p.reportLoss(ctx, topic, h); err != nil || !p.source.expectsResent(h.reason) {
+		return err
+	}
+	r := &p.resent
+	messages := r.noteGap(topic, h.reason, p.conn.arrived)
 	if len(messages) == 0 || p.repair.holdsPlace() { // a response has newer values
 		return nil
 	}
@@ -282,9 +287,7 @@ func (p *pull) republishResent(ctx context.Context) (time.Time, error) {
 	r.values, r.count, r.unchecked = nil, 0, nil
 	r.checkAt = time.Now().Add(resentInterval)
 	defer p.repair.yieldToResponse()()
-	p.batch.refreshes = true
-	err = p.flush(ctx)
-	p.batch = batch{}
+	err = p.flushRefreshes(ctx)
 	for _, topic := range republished { // these events have ended the owner's search for repeats
 		if sink := p.source.optional.repeats; sink != nil && p.conn.arrived.Sub(r.gappedAt) < resendTime {
 			sink.ExpectRepeats(topic)

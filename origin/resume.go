@@ -20,16 +20,16 @@ func (p *pull) checkOpening(ctx context.Context, resumed bool) error {
 	if response := p.conn.reader.response; response != nil {
 		resumedAt = response.resumedAt()
 	}
-	l, s := &p.losses, p.source
+	s := p.source
 	switch loss := p.continuity.Opened(resumedAt); {
 	case s.can.Poll > 0:
 	case !resumed && p.keys != nil && p.keys.missedNone:
 		p.keys.missedNone = false
 	case loss != continuity.None:
 		return p.reportReconnect(ctx, loss)
-	case !resumed && s.Index != nil && s.Template == "" && !l.searched:
+	case !resumed && s.Index != nil && s.Template == "" && !p.searched:
 		err := p.inheritTopics(ctx)
-		l.searched = err == nil
+		p.searched = err == nil
 		return err
 	}
 	p.checkProof(ctx)
@@ -75,7 +75,7 @@ func (p *pull) reportReconnect(ctx context.Context, loss continuity.Loss) error 
 	if loss != continuity.NoID && loss != continuity.Refused { // see beginTransform
 		p.bases.gap("")
 	}
-	err := p.reportLoss(ctx, p.topic, p.holeHere(gapReason(loss)))
+	err := p.reportResendable(ctx, p.topic, p.holeHere(gapReason(loss)))
 	p.own.allMarked = err == nil && !p.repair.holdsPlace()
 	return err
 }
@@ -95,7 +95,7 @@ func (p *pull) checkID(ctx context.Context, m *sse.Event, outputs []Output) erro
 	}
 	loss, missing := p.continuity.Message(m.ID, seen, p.conn.waited)
 	p.conn.waited = 0
-	p.conn.message.isEcho = p.isEcho(ctx, m.ID, outputs)
+	p.conn.message.isEcho = p.isEcho(ctx, m.ID, p.caller.cursor, outputs)
 	p.checkProof(ctx)
 	return p.reportIDs(ctx, m.ID, loss, missing)
 }
@@ -106,8 +106,8 @@ const echoTime = 5 * time.Second
 
 // isEcho reports whether a message seems to repeat what an earlier pull has published. Only the Sink can be
 // sure and drop it, but it must not pass for a sign of life.
-func (p *pull) isEcho(ctx context.Context, id string, outputs []Output) bool {
-	isOld := id == p.caller.cursor || p.continuity.IsBehind()
+func (p *pull) isEcho(ctx context.Context, id, cursor string, outputs []Output) bool {
+	isOld := id == cursor || p.continuity.IsBehind()
 	if !isOld || p.overlap.echoUntil.IsZero() || p.conn.arrived.After(p.overlap.echoUntil) {
 		return false
 	}

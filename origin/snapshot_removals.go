@@ -51,6 +51,15 @@ func hashKey(key string) uint64 {
 	return h.Sum64()
 }
 
+// loadJournal takes over the removals of an earlier Run.
+func (p *pull) loadJournal() {
+	s := p.source
+	if s.Journal != nil && s.Store != nil {
+		p.journal = s.Journal
+		maps.Copy(p.owed, s.Journal.Removals())
+	}
+}
+
 // oweRemovals marks the keys that are missing from a snapshot for removal.
 func (p *pull) oweRemovals(topic string, before State, listed map[uint64]bool) {
 	keys := slices.Clone(p.owed[topic])

@@ -88,7 +88,7 @@ func (p *pull) ownPart(topic string, state State) State {
 // not know. Call it before a snapshot, whose items are claimed.
 func (p *pull) markUnknown(ctx context.Context, topic string, state State) (gapped bool, err error) {
 	o := &p.own
-	mayHaveUnknown := p.source.SharedKeys && (p.losses.inherited || o.overflowed)
+	mayHaveUnknown := p.source.SharedKeys && (p.inherited || o.overflowed)
 	if !mayHaveUnknown || o.allMarked || o.marked[topic] {
 		return false, nil
 	}

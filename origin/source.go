@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -245,10 +244,7 @@ func (s *Source) RunFrom(ctx context.Context, from Bookmark) error {
 	s.lastEvent.Store(steady.Now() - int64(silence))
 	p := s.newPull(s.Topic, s.URLs, s.start(ctx, s.Topic, from, continuity.Stored{}), pause{}, silence)
 	p.lag, p.unproven = &s.lag, from.Cursor
-	if s.Journal != nil && s.Store != nil {
-		p.journal = s.Journal
-		maps.Copy(p.owed, s.Journal.Removals())
-	}
+	p.loadJournal()
 	if from.Begun {
 		p.resumeEarlier()
 	}

@@ -111,6 +111,15 @@ func (p *pull) statesFrom(ctx context.Context, topics []string, read func(contex
 	return states, nil
 }
 
+// noteUnread takes the id of a commit, which the topic's next state must include.
+func (p *pull) noteUnread(topic, id string) {
+	if p.unread != nil && (len(p.unread) < maxNamed || p.unread[topic] != "") {
+		p.unread[topic] = id
+	}
+}
+
+func (p *pull) forgetUnread(topic string) { delete(p.unread, topic) }
+
 // concurrently calls do with 0 to n-1, in a bounded number of goroutines.
 func concurrently(n int, do func(i int)) {
 	const maxGoroutines = 4096 // each further round costs a commit's round trips

@@ -89,7 +89,7 @@ func (p *pull) beginTransform(ctx context.Context, resumed bool) {
 	if p.keys != nil {
 		p.keys.conn.memory = remembering
 	}
-	if !resumed && s.can.Poll == 0 && (p.losses.begun || len(p.bases.tables) > 0 || s.mergesAll()) {
+	if !resumed && s.can.Poll == 0 && (p.begun || len(p.bases.tables) > 0 || s.mergesAll()) {
 		p.bases.gap("")
 	}
 }
@@ -120,7 +120,7 @@ func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Outpu
 	p.conn.message.isInterpreted = true
 	outputs, id := all[len(dst):], m.ID
 	if len(outputs) == 0 && p.source.can.Poll == 0 {
-		p.unmapped(errNoOutput)
+		p.unmapped(p.conn.arrived, errNoOutput)
 	}
 	for i := range outputs {
 		switch o := &outputs[i]; {
