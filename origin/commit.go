@@ -63,7 +63,7 @@ func (p *pull) add(topic string, e sse.Event) {
 	i, ok := b.index[topic]
 	if !ok {
 		if b.index == nil {
-			b.index, b.place = make(map[string]int), p.continuity.Cursor()
+			b.index, b.place = make(map[string]int), p.out.position.continuity.Cursor()
 		}
 		i = len(b.groups)
 		b.groups = append(b.groups, group{topic: topic})
@@ -98,7 +98,7 @@ func (p *pull) flush(ctx context.Context) (err error) {
 	if err := p.markBlankGroups(ctx, groups); err != nil {
 		return err
 	}
-	if err := p.gapBeforeEvents(ctx, groups); err != nil {
+	if err := p.out.gaps.gapBeforeEvents(ctx, groups); err != nil {
 		return err
 	}
 	if showsLife {
@@ -114,17 +114,17 @@ func (p *pull) flush(ctx context.Context) (err error) {
 		}
 	}
 	if err != nil {
-		p.health.Stalled(health.CommitFailed)
+		p.scope.health.Stalled(health.CommitFailed)
 		p.noteFailedCommit()
 		return err
 	}
 	if showsLife {
-		p.health.Committed()
+		p.scope.health.Committed()
 	}
 	if !newest.IsZero() {
 		p.source.delays.add(newest)
 	}
-	p.advance(place)
+	p.out.position.advance(place)
 	return nil
 }
 
@@ -159,7 +159,7 @@ func (p *pull) write(ctx context.Context, g group) (w written) {
 
 // settle acts on the Sink's answer. If the Sink has refused one event, settle writes the events after it.
 func (p *pull) settle(ctx context.Context, g group, w written) error {
-	for last := p.holeHere(gapRefused).lastEventID; ; {
+	for last := p.out.position.holeHere(gapRefused).lastEventID; ; {
 		p.committed(g.topic, g.events[:w.count], w.id, g.doubts)
 		if w.err == nil {
 			return nil
@@ -175,17 +175,17 @@ func (p *pull) settle(ctx context.Context, g group, w written) error {
 		if status == http.StatusGone {
 			for i := range left {
 				p.repeats.add(g.topic, &left[i]) // skip it when the origin sends it again
-				p.drop(droppedEnded, w.err)
+				p.scope.drop(droppedEnded, w.err)
 			}
-			if p.topic != "" {
+			if p.scope.topic != "" {
 				return errTopicEnded
 			}
-			p.losses.forget(g.topic)
+			p.out.gaps.losses.forget(g.topic)
 			return nil
 		}
 		refused, rest := &left[0], left[1:]
-		p.count(droppedRefused, w.err)
-		p.explain(slog.LevelWarn, "event refused", droppedRefused, w.err, explainEvery)
+		p.scope.count(droppedRefused, w.err)
+		p.scope.explain(slog.LevelWarn, "event refused", droppedRefused, w.err, explainEvery)
 		if w.count > 0 && !p.source.maps() {
 			last = cmp.Or(g.events[w.count-1].ID, last)
 		}
@@ -216,14 +216,14 @@ func (p *pull) committed(topic string, events []sse.Event, id string, doubts map
 	p.addToSample(topic, events)
 	p.keys.noteValues(events, gapped)
 	metrics.events.Add(float64(len(events)))
-	p.newest = id
-	p.noteUnread(topic, id)
+	p.out.position.newest = id
+	p.out.store.noteUnread(topic, id)
 	if last := events[len(events)-1].ID; last != "" && id != last && !gapped && !p.source.maps() {
 		metrics.replaced.Inc()
 		if !p.conn.replaced { // log it once for each connection
 			p.conn.replaced = true
-			p.log.Warn("ids replaced: the log has them already, or a header cannot carry them", "first", last, "by", id)
+			p.scope.log.Warn("ids replaced: the log has them already, or a header cannot carry them", "first", last, "by", id)
 		}
 	}
-	p.noteEvent(topic)
+	p.out.gaps.noteEvent(topic)
 }

@@ -32,7 +32,7 @@ func (p *pull) isBareChange(ctx context.Context, e *sse.Event) (bool, error) {
 	if !s.passesChanges() || !setsKey {
 		return false, nil
 	}
-	topic := p.address(e)
+	topic := p.scope.address(e)
 	if topic == "" || s.optional.doubts == nil {
 		return false, nil
 	}
@@ -57,7 +57,7 @@ func (p *pull) noteSharing(ctx context.Context, topic string) bool {
 	if p.shared == nil || len(p.shared) == maxNamed {
 		p.shared = map[string]bool{}
 	}
-	shared := p.shares(ctx, topic)
+	shared := p.scope.shares(ctx, topic)
 	p.shared[topic] = shared
 	p.bases.active = p.bases.active || shared
 	return shared

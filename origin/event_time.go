@@ -29,7 +29,7 @@ func (p *pull) noteTime(data []byte) {
 	if err == nil {
 		p.batch.newest = later(p.batch.newest, at)
 	} else if p.source.mayExplain("untimed", "", time.Hour) {
-		p.log.Info("item has no event_time", "error", p.source.Describe(err))
+		p.scope.log.Info("item has no event_time", "error", p.source.Describe(err))
 	}
 }
 

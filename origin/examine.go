@@ -70,7 +70,7 @@ func (s *Source) TrySnapshot(ctx context.Context, url int) (items []sse.Event, h
 		return nil, nil, 0, errors.New("origin: TrySnapshot needs a SnapshotURL, and the index of one of URLs")
 	}
 	p := s.newPull(s.Topic, s.URLs, continuity.Start(continuity.Rules{}, continuity.Stored{}), pause{}, 0)
-	defer p.health.Stop()
+	defer p.scope.health.Stop()
 	defer p.caller.session.Close()
 	p.caller.url, p.conn.url = s.URLs[url], s.URLs[url]
 	var result response
@@ -90,7 +90,7 @@ func (s *Source) TrySnapshot(ctx context.Context, url int) (items []sse.Event, h
 	p.repair.lost.add("")
 	byTopic, losses := p.itemsByTopic(ctx, result.outputs)
 	for _, loss := range losses {
-		p.drop(reasonOf(loss.Err), loss.Err)
+		p.scope.drop(reasonOf(loss.Err), loss.Err)
 	}
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
 		for _, item := range byTopic[topic] {

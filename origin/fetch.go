@@ -71,7 +71,7 @@ func (f *fetches) catchUpTime() time.Duration { return f.backlog / backlogRelief
 // fetch returns the body of a URL for the current message.
 func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
 	f := &p.fetches
-	target, own, err := p.source.fetchTarget(p.conn.url, p.urls, link)
+	target, own, err := p.source.fetchTarget(p.conn.url, p.scope.urls, link)
 	if err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
@@ -87,7 +87,7 @@ func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
 	}
 	if p.keys != nil && slices.Contains(skippedStatuses, statusOf(err)) {
 		if p.source.mayExplain("fetch skipped", "", explainEvery) {
-			p.log.Warn("fetch skipped", "url", p.source.redact(link), "error", p.source.Describe(err))
+			p.scope.log.Warn("fetch skipped", "url", p.source.redact(link), "error", p.source.Describe(err))
 		}
 		return nil, skippedError{&sideError{"fetch", err}}
 	}
@@ -153,9 +153,9 @@ func (p *pull) fetchInTime(ctx context.Context, target string, own bool) (body [
 		f.backlog, f.replaying = max(f.backlog, replayedBacklog), false
 	}
 	if p.source.can.Poll == 0 {
-		fellBehind := p.health.Fetching(f.backlog > lateBacklog)
+		fellBehind := p.scope.health.Fetching(f.backlog > lateBacklog)
 		if fellBehind != nil && p.source.mayExplain("behind", "", explainEvery) {
-			p.log.Warn("feed fell behind", "error", fellBehind)
+			p.scope.log.Warn("feed fell behind", "error", fellBehind)
 		}
 	}
 	left, room := maxFetchBacklog-f.backlog, p.conn.message.fetchRoom
@@ -258,7 +258,7 @@ func (p *pull) applyFailedFetch(ctx context.Context, outputs []Output) error {
 		return failure
 	}
 	if p.source.can.Poll > 0 {
-		p.drop(droppedTransform, failure)
+		p.scope.drop(droppedTransform, failure)
 		return failure
 	}
 	if err := p.apply(ctx, outputs); err != nil {
@@ -266,7 +266,7 @@ func (p *pull) applyFailedFetch(ctx context.Context, outputs []Output) error {
 		return err
 	}
 	if side, ok := errors.AsType[*sideError](failure); ok && side.err == errFetchBacklog {
-		p.advance("") // the origin would replay the backlog
+		p.out.position.advance("") // the origin would replay the backlog
 	}
 	return failure
 }

@@ -95,7 +95,7 @@ func (s *Source) follow(ctx context.Context, topic string, at Bookmark, open boo
 		return answer
 	}
 	s.template.keepPause(topic, pause{later(p.pause.until, p.caller.advised), p.pause.failures})
-	s.template.release(topic, place{bookmark: p.continuity.Bookmark(), newest: p.newest, silence: p.health.Silence()})
+	s.template.release(topic, place{bookmark: p.out.position.continuity.Bookmark(), newest: p.out.position.newest, silence: p.scope.health.Silence()})
 	return nil
 }
 
@@ -111,9 +111,9 @@ func (s *Source) newTopicPull(ctx context.Context, topic string, at Bookmark, op
 	}
 	url := expandURL(s.Template, s.Prefix, topic)
 	p := s.newPull(topic, []string{url}, s.start(ctx, topic, at, stored), s.template.lastPause(topic), silence)
-	p.newest = newest
-	p.begun = at.Begun || newest != "" || last.newest != ""
-	if !p.begun {
+	p.out.position.newest = newest
+	p.out.position.begun = at.Begun || newest != "" || last.newest != ""
+	if !p.out.position.begun {
 		p.caller.session.Unproven()
 	}
 	return p
@@ -122,7 +122,7 @@ func (s *Source) newTopicPull(ctx context.Context, topic string, at Bookmark, op
 // SetWatched says whether a topic that is being followed has viewers. EventTimeout rests while it has none.
 func (s *Source) SetWatched(topic string, isWatched bool) {
 	if p, ok := s.following.Load(topic); ok {
-		p.(*pull).health.SetWatched(isWatched)
+		p.(*pull).scope.health.SetWatched(isWatched)
 	}
 }
 
@@ -131,7 +131,7 @@ func (s *Source) SetWatched(topic string, isWatched bool) {
 // so the time after it counts only once another poll follows.
 func (s *Source) SetPolled(topic string, came time.Time) {
 	if p, ok := s.following.Load(topic); ok {
-		p.(*pull).health.SetPolled(came)
+		p.(*pull).scope.health.SetPolled(came)
 	}
 }
 

@@ -71,7 +71,7 @@ func (p *pull) newOpening(resumed bool) (o *opening, whenUp func()) {
 		})
 	}
 	begin := func() {
-		p.source.template.hit(p.topic, time.Now())
+		p.source.template.hit(p.scope.topic, time.Now())
 		if p.opener.awaitsReplay {
 			o.begin()
 		} else {

@@ -45,7 +45,7 @@ func (p *pull) startSavingSilence(ctx context.Context) (stop func()) {
 	}
 	p.saver = &silenceSaver{repeated: make(chan struct{}, 1)}
 	silence := func() time.Duration {
-		passed := p.health.Silence()
+		passed := p.scope.health.Silence()
 		if newsAt := p.saver.newsAt.Load(); newsAt != 0 {
 			passed = min(passed, time.Duration(steady.Now()-newsAt))
 		}
@@ -60,21 +60,21 @@ func (p *pull) startSavingSilence(ctx context.Context) (stop func()) {
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
-		keeper.LoadSilence(saving, p.topic, p.health.InheritLate)
+		keeper.LoadSilence(saving, p.scope.topic, p.scope.health.InheritLate)
 		for {
-			untilNextStep := step - p.health.Silence()%step
+			untilNextStep := step - p.scope.health.Silence()%step
 			select {
 			case <-saving.Done():
 				return
 			case <-p.saver.repeated:
 			case <-time.After(max(untilNextStep, time.Second)):
 			}
-			keeper.SaveSilence(saving, p.topic, upToTimeout)
+			keeper.SaveSilence(saving, p.scope.topic, upToTimeout)
 		}
 	}()
 	return func() {
 		cancel()
 		<-over
-		keeper.SaveSilence(context.WithoutCancel(ctx), p.topic, silence)
+		keeper.SaveSilence(context.WithoutCancel(ctx), p.scope.topic, silence)
 	}
 }

@@ -32,40 +32,44 @@ type Index interface {
 	Ungapped(ctx context.Context, prefix string) ([]string, error)
 }
 
-// holeHere returns a hole after the messages that are committed.
-func (p *pull) holeHere(reason gapReason) hole {
-	if p.source.can.Checkpoints {
-		return hole{lastEventID: p.passedID, reason: reason}
-	}
-	return hole{lastEventID: p.continuity.Cursor(), reason: reason}
+// A gapWriter commits the gaps for a loss, at once or when they are due.
+type gapWriter struct {
+	source   *Source
+	scope    *scope
+	conn     *connState
+	keys     *plannedKeys
+	repair   *repair
+	position *position
+
+	losses losses
 }
 
 // noteEvent is called when a topic has a new event.
-func (p *pull) noteEvent(topic string) {
-	l := &p.losses
-	p.begun = true
+func (gw *gapWriter) noteEvent(topic string) {
+	l := &gw.losses
+	gw.position.begun = true
 	delete(l.gapped, topic)
-	if p.repair != nil {
-		delete(p.repair.gapped, topic)
+	if gw.repair != nil {
+		delete(gw.repair.gapped, topic)
 	}
-	if p.topic == "" && (p.source.Index == nil || l.backlog.reason != "") {
+	if gw.scope.topic == "" && (gw.source.Index == nil || l.backlog.reason != "") {
 		l.open.put(topic, struct{}{})
 		l.listed = l.listed && l.open.len() < maxNamed
 	}
 }
 
 // beginBacklog is called when the topics that exist have their gap.
-func (p *pull) beginBacklog(h hole) {
-	if p.topic == "" && p.source.can.Poll == 0 {
-		p.losses.backlog, p.losses.waited = h, 0
-		p.source.Backlog.Store(true)
+func (gw *gapWriter) beginBacklog(h hole) {
+	if gw.scope.topic == "" && gw.source.can.Poll == 0 {
+		gw.losses.backlog, gw.losses.waited = h, 0
+		gw.source.Backlog.Store(true)
 	}
 }
 
 // countPause takes time in which the origin had nothing to send, and reports whether that ends a backlog.
-func (p *pull) countPause(waited time.Duration) (endsBacklog bool) {
-	l := &p.losses
-	mayLackTopics := p.source.Index == nil && (p.inherited || l.open.len() == maxNamed)
+func (gw *gapWriter) countPause(waited time.Duration) (endsBacklog bool) {
+	l := &gw.losses
+	mayLackTopics := gw.source.Index == nil && (gw.position.inherited || l.open.len() == maxNamed)
 	if l.backlog.reason == "" || mayLackTopics {
 		return false
 	}
@@ -74,37 +78,35 @@ func (p *pull) countPause(waited time.Duration) (endsBacklog bool) {
 	return !isOwed && l.waited >= backlogPause
 }
 
-func (p *pull) endBacklog() {
-	l, s := &p.losses, p.source
+func (gw *gapWriter) endBacklog() {
+	l, s := &gw.losses, gw.source
 	l.backlog = hole{}
 	s.Backlog.Store(false)
-	p.save()
+	gw.position.save()
 	if s.Index != nil {
-		maps.DeleteFunc(l.gapped, func(topic string, _ uint64) bool { return !p.isNamed(topic) })
+		maps.DeleteFunc(l.gapped, func(topic string, _ uint64) bool { return !gw.scope.isNamed(topic) })
 		l.open, l.listed = newRecent[struct{}](maxNamed), false
 	}
 }
 
 // caughtUp counts time in which the origin had nothing to send.
 func (p *pull) caughtUp(ctx context.Context, waited time.Duration) error {
-	if !p.countPause(waited) {
+	if !p.out.gaps.countPause(waited) {
 		return nil
 	}
 	if err := p.flush(ctx); err != nil { // what came before belongs to the backlog
 		return err
 	}
-	p.endBacklog()
+	p.out.gaps.endBacklog()
 	return nil
 }
-
-func (p *pull) isNamed(topic string) bool { return slices.Contains(p.constantTopics(), topic) }
 
 // reportLoss reports missing events in one topic, or if that is "", in all topics of the feed. If the
 // reason may be resendable, call reportResendable instead.
 func (p *pull) reportLoss(ctx context.Context, topic string, h hole) error {
 	isRepaired, err := p.repairLoss(ctx, topic, h)
 	if !isRepaired {
-		err = p.reportUnrepaired(ctx, topic, h)
+		err = p.out.gaps.reportUnrepaired(ctx, topic, h)
 	}
 	if err == nil && p.source.can.Poll == 0 && !p.source.expectsResent(h.reason) {
 		p.resent = resent{hasContinued: true}
@@ -112,75 +114,75 @@ func (p *pull) reportLoss(ctx context.Context, topic string, h hole) error {
 	return err
 }
 
-func (p *pull) reportUnrepaired(ctx context.Context, topic string, h hole) error {
-	dueAt := p.losses.repeats.lastGap.Add(gapInterval)
-	if err := p.gap(ctx, topic, h); err != nil {
+func (gw *gapWriter) reportUnrepaired(ctx context.Context, topic string, h hole) error {
+	dueAt := gw.losses.repeats.lastGap.Add(gapInterval)
+	if err := gw.gap(ctx, topic, h); err != nil {
 		return err
 	}
-	if p.source.can.Poll > 0 { // each response shows the same loss again
+	if gw.source.can.Poll > 0 { // each response shows the same loss again
 		return nil
 	}
-	p.losses.oweRepeat(topic, h, dueAt)
-	if time.Now().Before(p.losses.repeats.dueAt) {
+	gw.losses.oweRepeat(topic, h, dueAt)
+	if time.Now().Before(gw.losses.repeats.dueAt) {
 		return nil
 	}
-	return p.repeatGaps(ctx)
+	return gw.repeatGaps(ctx)
 }
 
 // gap makes one topic end with a gap, or if that is "", all topics of the feed that exist.
-func (p *pull) gap(ctx context.Context, topic string, h hole) error {
-	if err := p.outdate(ctx, topic, h); err != nil {
+func (gw *gapWriter) gap(ctx context.Context, topic string, h hole) error {
+	if err := gw.outdate(ctx, topic, h); err != nil {
 		return err
 	}
-	p.repair.noteGap(cmp.Or(topic, p.topic), p.conn.lossTime())
+	gw.repair.noteGap(cmp.Or(topic, gw.scope.topic), gw.conn.lossTime())
 	return nil
 }
 
 // outdate is gap for a loss that the repair knows of.
-func (p *pull) outdate(ctx context.Context, topic string, h hole) error {
-	l := &p.losses
-	if p.keys != nil {
-		p.keys.Gap()
+func (gw *gapWriter) outdate(ctx context.Context, topic string, h hole) error {
+	l := &gw.losses
+	if gw.keys != nil {
+		gw.keys.Gap()
 	}
 	if len(l.gapped) > maxNamed {
 		clear(l.gapped) // at worst, a topic gets a second gap
 	}
 	if topic != "" {
-		return p.gapIn(ctx, slices.DeleteFunc([]string{topic}, l.isGapped), h)
+		return gw.gapIn(ctx, slices.DeleteFunc([]string{topic}, l.isGapped), h)
 	}
-	topics := slices.DeleteFunc(slices.Clone(p.source.names), l.isGapped)
-	switch index := p.source.Index; {
+	topics := slices.DeleteFunc(slices.Clone(gw.source.names), l.isGapped)
+	switch index := gw.source.Index; {
 	case index != nil && !l.listed:
-		for _, prefix := range p.source.prefixes {
+		for _, prefix := range gw.source.prefixes {
 			listed, err := index.Ungapped(ctx, prefix)
 			if err != nil {
 				return fmt.Errorf("list the topics for a gap: %w", err)
 			}
 			topics = append(topics, listed...)
 		}
-	case index == nil && p.inherited:
-		topics = append(topics, slices.DeleteFunc(p.storedTopics(ctx, false), l.isGapped)...)
+	case index == nil && gw.position.inherited:
+		topics = append(topics, slices.DeleteFunc(gw.scope.storedTopics(ctx, false), l.isGapped)...)
 	}
-	if err := p.gapIn(ctx, l.open.appendKeys(topics), h); err != nil {
+	if err := gw.gapIn(ctx, l.open.appendKeys(topics), h); err != nil {
 		return err
 	}
-	p.beginBacklog(h)
+	gw.beginBacklog(h)
 	l.listed = l.backlog.reason != ""
 	return nil
 }
 
 // repeatGaps commits the gaps that are owed to topics which ended with one.
-func (p *pull) repeatGaps(ctx context.Context) error {
-	l := &p.losses
+func (gw *gapWriter) repeatGaps(ctx context.Context) error {
+	l := &gw.losses
 	if len(l.repeats.owed) == 0 {
 		return nil
 	}
 	l.repeats.dueAt = time.Now().Add(gapInterval) // for another try
-	topics, err := p.topicsWithReaders(ctx)
+	topics, err := gw.scope.topicsWithReaders(ctx)
 	if err != nil {
 		return err
 	}
-	if err := p.gapWhereOwed(ctx, topics, func(topic string) (hole, bool) {
+	if err := gw.gapWhereOwed(ctx, topics, func(topic string) (hole, bool) {
 		if owed, isOwed := l.repeats.owed[topic]; isOwed {
 			return owed.hole, true
 		}
@@ -193,27 +195,10 @@ func (p *pull) repeatGaps(ctx context.Context) error {
 	return nil
 }
 
-func (p *pull) owesGaps() bool { return len(p.losses.repeats.owed) > 0 }
-
-// topicsWithReaders returns the topics that the feed names, and those that have viewers.
-func (p *pull) topicsWithReaders(ctx context.Context) ([]string, error) {
-	topics := slices.Clone(p.constantTopics())
-	index := p.source.optional.viewers
-	if p.topic != "" || index == nil {
-		return topics, nil
-	}
-	for _, prefix := range p.source.prefixes {
-		watched, err := index.Watched(ctx, prefix)
-		if err != nil {
-			return nil, fmt.Errorf("list the topics with viewers: %w", err)
-		}
-		topics = append(topics, watched...)
-	}
-	return topics, nil
-}
+func (gw *gapWriter) owesGaps() bool { return len(gw.losses.repeats.owed) > 0 }
 
 // gapWhereOwed commits the gap that owed returns for each topic.
-func (p *pull) gapWhereOwed(ctx context.Context, topics []string, owed func(topic string) (hole, bool)) error {
+func (gw *gapWriter) gapWhereOwed(ctx context.Context, topics []string, owed func(topic string) (hole, bool)) error {
 	byHole := map[hole][]string{}
 	for _, topic := range topics {
 		if h, isOwed := owed(topic); isOwed {
@@ -221,7 +206,7 @@ func (p *pull) gapWhereOwed(ctx context.Context, topics []string, owed func(topi
 		}
 	}
 	for h, topics := range byHole {
-		if err := p.gapIn(ctx, topics, h); err != nil {
+		if err := gw.gapIn(ctx, topics, h); err != nil {
 			return err
 		}
 	}
@@ -229,24 +214,24 @@ func (p *pull) gapWhereOwed(ctx context.Context, topics []string, owed func(topi
 }
 
 // gapBeforeEvents commits the gaps that must precede a batch.
-func (p *pull) gapBeforeEvents(ctx context.Context, groups []group) error {
+func (gw *gapWriter) gapBeforeEvents(ctx context.Context, groups []group) error {
 	var owed []string
 	for _, g := range groups {
-		if _, isOwed := p.losses.owedBeforeEvent(g.topic); isOwed {
+		if _, isOwed := gw.losses.owedBeforeEvent(g.topic); isOwed {
 			owed = append(owed, g.topic)
 		}
 	}
 	if len(owed) == 0 {
 		return nil
 	}
-	return p.gapWhereOwed(ctx, owed, p.losses.owedBeforeEvent)
+	return gw.gapWhereOwed(ctx, owed, gw.losses.owedBeforeEvent)
 }
 
 // repeatGapsIfDue is for a pull that waits for its origin. It returns when to call it again; zero = never.
-func (p *pull) repeatGapsIfDue(ctx context.Context) time.Time {
-	r := &p.losses.repeats
+func (gw *gapWriter) repeatGapsIfDue(ctx context.Context) time.Time {
+	r := &gw.losses.repeats
 	if len(r.owed) > 0 && !time.Now().Before(r.dueAt) {
-		_ = p.repeatGaps(ctx) // after an error they stay owed
+		_ = gw.repeatGaps(ctx) // after an error they stay owed
 	}
 	if len(r.owed) == 0 {
 		return time.Time{}
@@ -256,8 +241,8 @@ func (p *pull) repeatGapsIfDue(ctx context.Context) time.Time {
 
 // inheritTopics is for a feed that begins without a place. Topics that it finds were written before a
 // change of its name, or by a pull that left no record, and lack what has happened since.
-func (p *pull) inheritTopics(ctx context.Context) error {
-	s := p.source
+func (gw *gapWriter) inheritTopics(ctx context.Context) error {
+	s := gw.source
 	var topics []string
 	for i, prefix := range slices.Concat(s.names, s.prefixes) {
 		listed, err := s.Index.Ungapped(ctx, prefix)
@@ -270,45 +255,45 @@ func (p *pull) inheritTopics(ctx context.Context) error {
 		return nil
 	}
 	h := hole{reason: gapNoID}
-	if err := p.gapIn(ctx, topics, h); err != nil {
+	if err := gw.gapIn(ctx, topics, h); err != nil {
 		return err
 	}
-	p.beginBacklog(h)
-	p.repair.noteGap("", p.conn.openedAt)
+	gw.beginBacklog(h)
+	gw.repair.noteGap("", gw.conn.openedAt)
 	return nil
 }
 
-func (p *pull) gapIn(ctx context.Context, topics []string, h hole) (failed error) {
+func (gw *gapWriter) gapIn(ctx context.Context, topics []string, h hole) (failed error) {
 	if len(topics) == 0 {
 		return nil
 	}
 	slices.Sort(topics)
 	topics = slices.Compact(topics)
 	errs := make([]error, len(topics))
-	concurrently(len(topics), func(i int) { errs[i] = p.source.commitGap(ctx, topics[i], h) })
+	concurrently(len(topics), func(i int) { errs[i] = gw.source.commitGap(ctx, topics[i], h) })
 	told, now := 0, time.Now()
 	for i, topic := range topics {
 		switch err := errs[i]; {
 		case statusOf(err) == http.StatusGone:
-			p.losses.forget(topic)
+			gw.losses.forget(topic)
 		case err != nil:
 			failed = cmp.Or(failed, fmt.Errorf("commit gap: %w", err))
 		case h.effect != outdatesAll:
 			told++
-			p.repair.noteTold(topic)
+			gw.repair.noteTold(topic)
 		default:
 			told++
-			p.begun = true
-			p.losses.noteGap(now, topic)
-			if id, _ := p.source.newest(topic); id != "" {
-				p.newest = id // the gap is an event, too
+			gw.position.begun = true
+			gw.losses.noteGap(now, topic)
+			if id, _ := gw.source.newest(topic); id != "" {
+				gw.position.newest = id // the gap is an event, too
 			}
 		}
 	}
 	if told > 0 && h.reason != "" {
-		p.source.Metrics.gaps[h.reason].Add(float64(told))
-		if p.source.mayExplain("gap", string(h.reason), time.Second) {
-			p.log.Warn("gap", "reason", string(h.reason), "topics", told)
+		gw.source.Metrics.gaps[h.reason].Add(float64(told))
+		if gw.source.mayExplain("gap", string(h.reason), time.Second) {
+			gw.scope.log.Warn("gap", "reason", string(h.reason), "topics", told)
 		}
 	}
 	return failed

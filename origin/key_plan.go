@@ -175,10 +175,10 @@ func (p *pull) readPlan(ctx context.Context) error {
 	wasIdle := k.isIdle()
 	k.current, k.changed, k.wanted = current, current.Done(), wanted
 	k.Want(time.Now(), wanted, keep)
-	p.health.ExpectEvents(k.WantsKeys())
+	p.scope.health.ExpectEvents(k.WantsKeys())
 	if k.IsIdle() != wasIdle {
-		p.health.SetIdle(k.IsIdle())
-		p.countOpen(k.IsIdle() || k.conn.ctx != nil)
+		p.scope.health.SetIdle(k.IsIdle())
+		p.scope.countOpen(k.IsIdle() || k.conn.ctx != nil)
 	}
 	return nil
 }
@@ -297,7 +297,7 @@ func (p *pull) withoutUnsubscribed(outputs []Output) []Output {
 		}
 		isExpected, changed := p.keys.Received(time.Now, e.Key, !e.Remove)
 		if !isExpected {
-			p.drop(droppedUnwanted, fmt.Errorf("the key %.256q: %w", e.Key, errUnwanted))
+			p.scope.drop(droppedUnwanted, fmt.Errorf("the key %.256q: %w", e.Key, errUnwanted))
 		}
 		if changed {
 			p.source.KeyPlan.HasValue(e.Key, !e.Remove)

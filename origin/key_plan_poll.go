@@ -45,7 +45,7 @@ func (p *pull) awaitPoll(ctx, connection context.Context, poll *poller) error {
 			p.caller.keys = keys
 			return nil
 		}
-		p.lag.rest()
+		p.scope.lag.rest()
 		if p.keys.await(connection, nil, lookAt) {
 			return context.Cause(connection)
 		}
@@ -67,11 +67,11 @@ func (p *pull) blameKeys(err error) bool {
 		return false
 	}
 	if p.source.mayExplain("keys refused", "", explainEvery) {
-		p.log.Warn("poll refused: the keys that may be the reason are left out, and tried in smaller groups",
+		p.scope.log.Warn("poll refused: the keys that may be the reason are left out, and tried in smaller groups",
 			"keys", len(suspects), "first", suspects[0], "error", p.source.Describe(err))
 	}
 	if !p.keys.poll.IsWorking() { // the URL or the credentials may be wrong
-		p.nextURL, _, _ = p.health.Ended(err)
+		p.nextURL, _, _ = p.scope.health.Ended(err)
 	}
 	return true
 }

@@ -35,18 +35,18 @@ func (p *pull) repairState(ctx context.Context) (err error) {
 	}
 	for _, key := range repairs.Remove {
 		e := values[key]
-		p.add(p.topic, removal(sse.Event{Type: e.Type, Key: key, Data: e.Data}))
-		p.allowRestating(p.topic) // the other keys may fit now
+		p.add(p.scope.topic, removal(sse.Event{Type: e.Type, Key: key, Data: e.Data}))
+		p.allowRestating(p.scope.topic) // the other keys may fit now
 	}
 	if repairs.Completes && len(repairs.Repeat) == 0 {
-		p.restateEmpty(p.topic, state)
+		p.restateEmpty(p.scope.topic, state)
 	}
 	for _, key := range repairs.Repeat {
 		e := values[key]
-		p.add(p.topic, sse.Event{Type: e.Type, Key: key, Data: e.Data})
+		p.add(p.scope.topic, sse.Event{Type: e.Type, Key: key, Data: e.Data})
 	}
 	if repairs.Completes && len(repairs.Repeat) > 0 {
-		p.batch.restate(p.topic, Restatement{Keys: len(repairs.Repeat)})
+		p.batch.restate(p.scope.topic, Restatement{Keys: len(repairs.Repeat)})
 	}
 	err = p.flushRefreshes(ctx)
 	if err == nil {
@@ -59,12 +59,12 @@ func (p *pull) repairState(ctx context.Context) (err error) {
 // stateToRepair returns the topic's state. The first time, it includes all that a predecessor has committed.
 func (p *pull) stateToRepair(ctx context.Context) (State, error) {
 	if !p.keys.hasCompared {
-		return p.currentState(ctx, p.topic)
+		return p.out.store.currentState(ctx, p.scope.topic)
 	}
-	if newest, _ := p.source.newest(p.topic); newest == "" && !p.begun { // reading would open an empty log
+	if newest, _ := p.source.newest(p.scope.topic); newest == "" && !p.out.position.begun { // reading would open an empty log
 		return State{}, nil
 	}
-	states, err := p.states(ctx, []string{p.topic})
+	states, err := p.out.store.states(ctx, []string{p.scope.topic})
 	if err != nil {
 		return State{}, err
 	}
@@ -75,7 +75,7 @@ func (p *pull) stateToRepair(ctx context.Context) (State, error) {
 func (p *pull) summary(ctx context.Context, state State, values map[string]sse.Event) reconciler.State {
 	s := reconciler.State{Values: make(map[string]reconciler.Held, len(values)), Partial: state.Partial}
 	keepsChanges := p.source.Snapshot != "" && p.source.Updates == "" // so its newest events are not the whole state
-	s.IsShared = state.Partial && (keepsChanges || p.shares(ctx, p.topic))
+	s.IsShared = state.Partial && (keepsChanges || p.scope.shares(ctx, p.scope.topic))
 	for key := range values {
 		s.Values[key] = reconciler.Held{}
 	}

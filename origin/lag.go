@@ -1,11 +1,9 @@
 package origin
 
 import (
-	"context"
 	"sync"
 	"time"
 
-	"freshet/origin/internal/health"
 	"freshet/origin/internal/queue"
 )
 
@@ -66,25 +64,13 @@ func (l *lag) ofOutage() time.Duration {
 	return time.Since(l.since)
 }
 
-// noteLate is called by the queue, perhaps while the pull is committing.
-func (p *pull) noteLate(isLate bool) {
-	p.health.SetLate(isLate)
-	switch {
-	case p.source.Template != "" && !p.source.mayWarn():
-	case isLate:
-		p.log.Warn("feed fell behind", "error", health.ErrLate)
-	default:
-		p.log.Log(context.Background(), p.level, "feed caught up")
-	}
-}
-
 // Lag returns how long the oldest message that is not committed has waited. While the Source has stopped reading
 // because too much is waiting, that includes the messages which the origin holds. While Run has no connection, it
 // is the time since Run last had all events. With a Template, it is the largest of the connected topics' lags.
 func (s *Source) Lag() time.Duration {
 	longest := max(s.lag.ofQueue(), s.lag.ofOutage())
 	for _, p := range s.following.Range {
-		longest = max(longest, p.(*pull).lag.ofQueue())
+		longest = max(longest, p.(*pull).scope.lag.ofQueue())
 	}
 	return longest
 }
@@ -92,7 +78,7 @@ func (s *Source) Lag() time.Duration {
 // TopicLag is Lag for one topic of a Template. It is 0 unless that has a connection.
 func (s *Source) TopicLag(topic string) time.Duration {
 	if p, ok := s.following.Load(topic); ok {
-		return p.(*pull).lag.ofQueue()
+		return p.(*pull).scope.lag.ofQueue()
 	}
 	return 0
 }

@@ -156,7 +156,7 @@ func (p *pull) baseOf(ctx context.Context, topic, key string) (value base, found
 	if err := p.flush(ctx); err != nil {
 		return value, false, err
 	}
-	state, err := p.currentState(ctx, topic)
+	state, err := p.out.store.currentState(ctx, topic)
 	if err != nil {
 		return value, false, err
 	}
@@ -188,13 +188,13 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 	if b.active = b.active || b.merging || bare; e.Key != "" && (b.merging || p.conn.anonymous) {
 		// A replayed patch yields other bytes than the first time, and is published. If the events after
 		// it were dropped as repeats, the key would end on that intermediate value.
-		p.repeats.add(p.address(e), e) // only for recognize
+		p.repeats.add(p.scope.address(e), e) // only for recognize
 		e.ID = ""
 	}
 	if !b.active || e.Key == "" {
 		return nil
 	}
-	topic := p.address(e)
+	topic := p.scope.address(e)
 	if topic == "" {
 		return nil
 	}
@@ -227,7 +227,7 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 			old.Data = nil
 		}
 		e.Data = mergepatch.ApplyObjects(old.Data, e.Data)
-		if p.vet(o) != OutputItem {
+		if p.scope.vet(o) != OutputItem {
 			return nil
 		}
 	}
@@ -242,10 +242,10 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 // applyItem takes an item of a stream to the batch.
 func (p *pull) applyItem(ctx context.Context, o *Output) error {
 	e, original := &o.Event, o.Event.Data
-	if e.Type == sse.TypeGap && (e.Topic == "" || p.address(e) != "") {
-		p.bases.gap(p.address(e))
+	if e.Type == sse.TypeGap && (e.Topic == "" || p.scope.address(e) != "") {
+		p.bases.gap(p.scope.address(e))
 	} else if e.Type == sse.TypeEnd {
-		p.bases.forget(p.address(e))
+		p.bases.forget(p.scope.address(e))
 	}
 	isBare, err := p.isBareChange(ctx, e)
 	if err != nil {
@@ -253,7 +253,7 @@ func (p *pull) applyItem(ctx context.Context, o *Output) error {
 	}
 	if isBare { // its base stays, as the key's last whole value
 		err := p.route(ctx, e, original)
-		p.batch.doubt(p.address(e), e.Key)
+		p.batch.doubt(p.scope.address(e), e.Key)
 		return err
 	}
 	if err := p.resolve(ctx, o); err != nil {
@@ -267,7 +267,7 @@ func (p *pull) applyItem(ctx context.Context, o *Output) error {
 
 // applyLoss reports a loss, and keeps later patches from building on it.
 func (p *pull) applyLoss(ctx context.Context, o *Output) error {
-	e, topic := &o.Event, p.address(&o.Event)
+	e, topic := &o.Event, p.scope.address(&o.Event)
 	err := p.lose(ctx, e, o.Err)
 	switch {
 	case topic == "" && e.Topic != "", p.source.mergesAll() && len(e.Key) > maxKey: // no key's value is affected
@@ -277,7 +277,7 @@ func (p *pull) applyLoss(ctx context.Context, o *Output) error {
 		p.bases.set(p.bases.table(topic), e.Key, base{Outdated: true})
 	case err == nil && p.source.can.Poll == 0:
 		// The next item of any key would pass for a whole value, which only a fresh connection brings.
-		p.advance("")
+		p.out.position.advance("")
 		return errReconnect
 	}
 	return err

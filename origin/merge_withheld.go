@@ -142,7 +142,7 @@ func (p *pull) recheckOutdated(ctx context.Context, t *baseTable) error {
 	if began.Before(t.recheck) {
 		return nil
 	}
-	states, err := p.states(ctx, []string{t.topic})
+	states, err := p.out.store.states(ctx, []string{t.topic})
 	if err != nil {
 		return err
 	}

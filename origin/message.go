@@ -116,17 +116,17 @@ func (p *pull) interpretData(ctx context.Context, dst []Output, m sse.Event) []O
 			continue
 		}
 		// The type may be the message's own or the one that the mapping gives.
-		if s.Snapshot != "" && (m.Type == s.Snapshot || typeOf(e) == s.Snapshot) && !begun[p.address(&e)] {
+		if s.Snapshot != "" && (m.Type == s.Snapshot || typeOf(e) == s.Snapshot) && !begun[p.scope.address(&e)] {
 			if begun == nil {
 				begun = map[string]bool{}
 			}
-			begun[p.address(&e)] = true
+			begun[p.scope.address(&e)] = true
 			dst = append(dst, Output{Kind: OutputSnapshot, Event: sse.Event{Topic: e.Topic}})
 		}
 		if s.Updates != "" && s.Mapper != nil && e.Data == nil { // see emptySnapshot
 			continue
 		}
-		dst = append(dst, Output{Event: e, Merge: s.mergesAll() && e.Key != "" && !e.Remove && (begun == nil || !begun[p.address(&e)])})
+		dst = append(dst, Output{Event: e, Merge: s.mergesAll() && e.Key != "" && !e.Remove && (begun == nil || !begun[p.scope.address(&e)])})
 	}
 	// After the items, so that a snapshot does not hide the gap.
 	dst, p.dropped = append(dst, p.dropped...), p.dropped[:0]

@@ -37,9 +37,6 @@ const (
 	OutputSend                        // Text is sent to the provider
 )
 
-// maxKey is the limit of an event's key, in bytes. Publishers could not change or remove a longer one.
-const maxKey = 256
-
 var errReconnect = errors.New("a message asked for a new connection")
 
 // receive takes one message from the transport to the batch. After an error the caller must
@@ -89,7 +86,7 @@ func (p *pull) apply(ctx context.Context, outputs []Output) error {
 	var items, snapshots int
 	var unusable error // why the last item was dropped
 	for i := range outputs {
-		switch o := &outputs[i]; p.vet(o) {
+		switch o := &outputs[i]; p.scope.vet(o) {
 		case OutputItem:
 			items++
 		case OutputSnapshot:
@@ -104,9 +101,9 @@ func (p *pull) apply(ctx context.Context, outputs []Output) error {
 	case p.source.can.Poll > 0:
 		return p.applyPoll(ctx, outputs)
 	case items > 0:
-		p.health.Mapped()
+		p.scope.health.Mapped()
 	case unusable != nil:
-		p.unmapped(p.conn.arrived, unusable)
+		p.scope.unmapped(p.conn.arrived, unusable)
 	}
 	p.conn.message.hasSnapshot = snapshots > 0
 	if p.conn.message.hasSnapshot {
@@ -125,24 +122,6 @@ func (p *pull) apply(ctx context.Context, outputs []Output) error {
 	return nil
 }
 
-// vet turns an item that exceeds a limit into a loss, and returns the output's kind.
-func (p *pull) vet(o *Output) OutputKind {
-	e, s := &o.Event, p.source
-	if o.Kind != OutputItem || e.Control() {
-		return o.Kind
-	}
-	data := e.Data
-	if e.RepairUTF8(); len(data) > 0 && &data[0] != &e.Data[0] && s.mayExplain("not UTF-8", "", explainEvery) {
-		p.log.Warn("event changed: bytes that are not UTF-8 became U+FFFD")
-	}
-	if len(e.Key) > maxKey {
-		o.Kind, o.Err = OutputLost, limitError(fmt.Sprintf("a key has %d bytes, the limit is %d", len(e.Key), maxKey))
-	} else if size := len(e.Type) + len(e.Key) + len(e.Data); (s.maps() || o.Merge) && size > s.MaxEvent { // the transport bounds the others
-		o.Kind, o.Err = OutputLost, limitError(fmt.Sprintf("an item of %d bytes is larger than max_event (%d bytes)", size, s.MaxEvent))
-	}
-	return o.Kind
-}
-
 func (p *pull) applyOne(ctx context.Context, o *Output) error {
 	switch o.Kind {
 	case OutputItem:
@@ -153,7 +132,7 @@ func (p *pull) applyOne(ctx context.Context, o *Output) error {
 	case OutputCursor:
 		// Commit up to the first cursor at once. From then on, a failed commit can be asked for again.
 		p.follow(o.Text)
-		if p.continuity.Cursor() == "" {
+		if p.out.position.continuity.Cursor() == "" {
 			return p.flush(ctx)
 		}
 	case OutputGap:
@@ -161,17 +140,17 @@ func (p *pull) applyOne(ctx context.Context, o *Output) error {
 	case OutputLost:
 		return p.applyLoss(ctx, o)
 	case OutputIgnored:
-		p.drop(reasonOf(o.Err), o.Err)
+		p.scope.drop(reasonOf(o.Err), o.Err)
 	case OutputFail:
-		p.drop(droppedFailure, o.Err)
+		p.scope.drop(droppedFailure, o.Err)
 		if err := p.flush(ctx); err != nil { // earlier events must not end the suspicion
 			return err
 		}
 		if p.caller.session.Reported() || p.conn.reader.isWaiting {
 			return o.Err
 		}
-		if p.health.Suspect(o.Err) && p.source.mayWarn() {
-			p.log.Warn("feed reported an error", "error", p.source.Describe(o.Err))
+		if p.scope.health.Suspect(o.Err) && p.source.mayWarn() {
+			p.scope.log.Warn("feed reported an error", "error", p.source.Describe(o.Err))
 		}
 	case OutputSend:
 		return p.conn.send(ctx, o.Text)
@@ -194,10 +173,10 @@ func (p *pull) applyPoll(ctx context.Context, outputs []Output) error {
 		case o.Kind == OutputItem:
 			items = append(items, o.Event)
 		case o.Kind == OutputFail:
-			p.drop(droppedFailure, o.Err)
+			p.scope.drop(droppedFailure, o.Err)
 			return o.Err
-		case o.Kind == OutputLost && (errors.Is(o.Err, ErrMessageLimit) || reasonOf(o.Err) == droppedTransform || o.Event.Topic == "" && p.topic == ""):
-			p.drop(reasonOf(o.Err), o.Err)
+		case o.Kind == OutputLost && (errors.Is(o.Err, ErrMessageLimit) || reasonOf(o.Err) == droppedTransform || o.Event.Topic == "" && p.scope.topic == ""):
+			p.scope.drop(reasonOf(o.Err), o.Err)
 			return o.Err
 		case o.Kind == OutputIgnored && !errors.Is(o.Err, errSkipped), o.Kind == OutputLost && reasonOf(o.Err) == droppedUnmapped:
 			unusable = o.Err
@@ -214,7 +193,7 @@ func (p *pull) applyPoll(ctx context.Context, outputs []Output) error {
 		// A lost item's key is removed rather than left at an old value. Its gap comes last, or the other
 		// items would make the state look complete.
 		if o := &outputs[i]; failed && o.Kind == OutputLost {
-			p.drop(reasonOf(o.Err), o.Err)
+			p.scope.drop(reasonOf(o.Err), o.Err)
 		} else if o.Kind == OutputLost && !changes {
 			later, scope.lossy = append(later, *o), true
 		} else if o.Kind == OutputCursor || o.Kind == OutputReconnect || o.Event.Type == sse.TypeEnd {

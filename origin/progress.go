@@ -34,7 +34,7 @@ func (p *pull) progressOf(resumed string, err error) health.Progress {
 	}
 	p.previousSample = this
 	_, isResponse := p.source.transport.(HTTPStream)
-	cursor := p.continuity.Cursor()
+	cursor := p.out.position.continuity.Cursor()
 	differs, moved := this != previous, cursor != resumed && continuity.Sendable(cursor)
 	switch {
 	case !isResponse || !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):

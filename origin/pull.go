@@ -12,91 +12,106 @@ import (
 
 	"freshet/origin/internal/continuity"
 	"freshet/origin/internal/health"
+	"freshet/origin/sse"
 )
 
-// A pull keeps one stream of a feed open: it connects, delivers the events, and after a failure reconnects and resumes.
+// A pull keeps one stream of a feed open: it connects, has its parts deliver the events, and after a failure
+// reconnects and resumes. It belongs to the goroutine in run; others use only its scope's health and lag.
 type pull struct {
-	// static after construction
+	// What its parts share. None of these knows a part.
 	source *Source
-	topic  string // of all events; "" = each event names its own
-	urls   []string
-	log    *slog.Logger
-	level  slog.Level // for log lines about normal changes
-	lag    *lag
-	opener opener
-
-	health *health.Monitor
-	saver  *silenceSaver // nil = nobody keeps its silence
-	caller *caller       // see call
-
-	// owned by the goroutine in run
-	nextURL    int   // index of the URL in use, or to try next
-	pause      pause // after the last failure
-	continuity *continuity.Machine
-	attempt    continuity.Attempt // the last one
-	unproven   string             // the cursor with which Run began, until the origin has proven a replay
-	deliveryState
-	pendingRemovals
-	transformState
-	losses losses
-	polls  polls
+	scope  scope
+	conn   connState
+	caller *caller
 	keys   *plannedKeys // nil = the Source has no KeyPlan
 	repair *repair
-	isOpen bool // it counts as an open stream
+	bases  bases
 
-	begun     bool // the feed has committed an event or a gap
-	inherited bool // an earlier pull has
-	searched  bool // inheritTopics has run
+	out outbound
 
-	conn connState
+	opener  opener
+	nextURL int                // index of the URL in use, or to try next
+	pause   pause              // after the last failure
+	attempt continuity.Attempt // the last one
+
+	own ownKeys
+
+	repeats        *repeats
+	overlap        overlap
+	lastID         string // of the newest event that had one, a repeat or not
+	partial        string // if a commit failed for some topics: the last id of its events. Repeats can come until then
+	sample         sample // of this connection
+	previousSample sample // of the last one with events
+
+	saver  *silenceSaver // nil = nobody keeps the pull's silence
+	batch  batch         // events that are not committed yet
+	resent resent
+
+	shared map[string]bool // by topic, whether another feed wrote to it at the last snapshot
+
+	journal Journal // nil = none
+	owed    Removals
+	unsaved bool // owed may differ from the journal
+
+	polls polls
+
+	interpreter Interpreter
+	ownCursor   bool // the program says where to resume, and the origin's ids do not
+	fetches     fetches
+	mapped      []sse.Event // a buffer for the current message
+	dropped     []Output    // likewise
+
+	searched bool // inheritTopics has run
+
+	outputs []Output // a buffer for the current message
 }
 
 // newPull returns a pull whose first attempt follows a pause. silence has passed of its EventTimeout.
 func (s *Source) newPull(topic string, urls []string, from *continuity.Machine, after pause, silence time.Duration) *pull {
 	p := &pull{
-		source: s,
-		caller: &caller{source: s, topic: topic, session: s.newSession()},
-		keys:   s.newPlannedKeys(),
-		repair: s.newRepair(),
-		topic:  topic,
-		urls:   urls,
-		log:    s.Logger.With("feed", s.Name),
-		level:  slog.LevelInfo,
-		lag:    new(lag),
-		pause:  after,
-		polls:  polls{restated: map[string]time.Time{}},
-		losses: newLosses(),
-
-		continuity:    from,
-		deliveryState: deliveryState{repeats: newRepeats()},
+		source:  s,
+		caller:  &caller{source: s, topic: topic, session: s.newSession()},
+		keys:    s.newPlannedKeys(),
+		repair:  s.newRepair(),
+		pause:   after,
+		scope:   scope{source: s, topic: topic, urls: urls, log: s.Logger.With("feed", s.Name), level: slog.LevelInfo, lag: new(lag)},
+		repeats: newRepeats(),
+		owed:    Removals{},
+		polls:   polls{restated: map[string]time.Time{}},
 	}
+	p.wireOutbound(from)
 	if s.Template != "" {
-		p.level, p.log = slog.LevelDebug, p.log.With("topic", topic)
+		p.scope.level, p.scope.log = slog.LevelDebug, p.scope.log.With("topic", topic)
 	}
-	if s.Snapshot != "" || s.can.Poll > 0 || s.KeyPlan != nil {
-		p.unread = map[string]string{}
+	comparesState := s.Snapshot != "" || s.can.Poll > 0 || s.KeyPlan != nil
+	if comparesState || s.Transform != nil || s.Updates != "" {
+		p.out.store.unread = map[string]string{}
 	}
-	p.owed = Removals{}
-	p.setUpTransform()
+	p.bases.merging = s.mergesAll()
+	if s.Transform != nil {
+		p.bases.merging, _ = s.Transform.Uses()
+		p.ownCursor = !s.transport.Capabilities().Resume
+	}
+	p.bases.active = p.bases.merging
 	rules := health.Rules{Idle: s.IdleTimeout, Event: s.EventTimeout, Unmapped: s.UnmappedTimeout, Poll: s.can.Poll, URLs: len(urls)}
 	_, isHTTP := s.transport.(HTTPStream)
 	rules.IsPrompt = isHTTP && s.isPrompt && s.Template == ""
 	backoff := health.Backoff{Base: min(s.Retry, s.MaxRetry), Most: s.MaxRetry, Failures: after.failures}
-	p.health = health.NewMonitor(rules, backoff, func(down error) {
+	p.scope.health = health.NewMonitor(rules, backoff, func(down error) {
 		if s.Health != nil {
 			s.Health(topic, reason(down))
 		}
 	}, &s.lastEvent)
-	p.health.Inherit(silence, p.saveBookmark)
+	p.scope.health.Inherit(silence, p.out.position.saveBookmark)
 	return p
 }
 
 // run pulls until ctx ends or the feed has ended, and returns why. If somebody waits for the first connection, it also
 // returns an answer of the origin that is final for them.
 func (p *pull) run(ctx context.Context) error {
-	defer p.health.Stop()
+	defer p.scope.health.Stop()
 	defer p.caller.session.Close()
-	defer p.countOpen(false)
+	defer p.scope.countOpen(false)
 	defer p.repair.stop()
 	for wait := time.Until(p.pause.until); p.await(ctx, wait) == nil; {
 		client := p.source.clients.acquire()
@@ -114,20 +129,20 @@ func (p *pull) run(ctx context.Context) error {
 		}
 		verdict, cause := p.judge(err)
 		p.endKeys()
-		p.countOpen(p.keys.isIdle())
+		p.scope.countOpen(p.keys.isIdle())
 		var served bool
-		p.nextURL, wait, served = p.health.Ended(err)
+		p.nextURL, wait, served = p.scope.health.Ended(err)
 		if ctx.Err() != nil {
 			p.release(client, false)
 			// This end is no failure, and the connection may have reset the backoff.
-			p.pause.failures = min(p.pause.failures, max(p.health.Failures()-1, 0))
+			p.pause.failures = min(p.pause.failures, max(p.scope.health.Failures()-1, 0))
 			break
 		}
 		endedCleanly := served && errors.Is(err, io.EOF) || errors.Is(err, errReconnect)
 		p.release(client, !endedCleanly && !p.isFinalAnswer(err))
-		_ = p.repeatGaps(ctx) // after an error they stay owed
+		_ = p.out.gaps.repeatGaps(ctx) // after an error they stay owed
 		if p.caller.session.Ended(outcomeOf(err)) {
-			p.log.Log(ctx, p.level, "feed retries with a new login", "error", p.source.Describe(err))
+			p.scope.log.Log(ctx, p.scope.level, "feed retries with a new login", "error", p.source.Describe(err))
 			wait = 0
 			continue
 		}
@@ -142,14 +157,14 @@ func (p *pull) run(ctx context.Context) error {
 		if p.opener.wasCutShort && !isRetry && p.isAwaited() {
 			wait = 0 // retry once without delay: the origin's retry interval may exceed the viewers' wait
 		}
-		p.pause = pause{time.Now().Add(wait), p.health.Failures()}
-		level := p.level
+		p.pause = pause{time.Now().Add(wait), p.scope.health.Failures()}
+		level := p.scope.level
 		if p.keys.isIdle() { // some providers close such a connection
 			level = slog.LevelDebug
 		} else if !served && (level == slog.LevelInfo || p.source.mayWarn()) {
 			level = slog.LevelWarn
 		}
-		p.log.Log(ctx, level, "feed interrupted", "error", p.source.Describe(err), "resume", p.continuity.Cursor())
+		p.scope.log.Log(ctx, level, "feed interrupted", "error", p.source.Describe(err), "resume", p.out.position.continuity.Cursor())
 		wait, _ = p.reportVerdict(ctx, verdict, cause, wait)
 	}
 	return context.Cause(ctx)
@@ -162,10 +177,10 @@ func (p *pull) release(client *pooledClient, retire bool) {
 }
 
 func (p *pull) url() string {
-	if len(p.urls) == 0 {
+	if len(p.scope.urls) == 0 {
 		return ""
 	}
-	return p.urls[p.nextURL]
+	return p.scope.urls[p.nextURL]
 }
 
 // isAwaited reports whether somebody waits for the first connection.
@@ -182,7 +197,7 @@ func (p *pull) final(ctx context.Context, err error) bool {
 	status, _ := errors.AsType[*StatusError](err)
 	if p.isFinalAnswer(err) {
 		if slices.Contains([]int{400, 401, 403}, status.Status) && p.source.mayWarn() {
-			p.log.Warn("topic refused by its origin", "error", p.source.Describe(status))
+			p.scope.log.Warn("topic refused by its origin", "error", p.source.Describe(status))
 		}
 		if status.Status == 204 {
 			return p.checkEnd(ctx) == nil // else ask again
@@ -191,17 +206,17 @@ func (p *pull) final(ctx context.Context, err error) bool {
 	}
 	switch {
 	case errors.Is(err, errTopicEnded):
-		p.log.Log(ctx, p.level, "feed stopped: its topic has ended here")
+		p.scope.log.Log(ctx, p.scope.level, "feed stopped: its topic has ended here")
 		return true
 	case errors.Is(err, errEnded), status != nil && status.Status == 204:
 		// Stop only if the end is committed. Otherwise ask the origin again.
-		if p.topic != "" {
-			if err := p.source.Sink.End(ctx, p.topic); err != nil {
-				p.log.Warn("end of feed not committed", "error", err)
+		if p.scope.topic != "" {
+			if err := p.source.Sink.End(ctx, p.scope.topic); err != nil {
+				p.scope.log.Warn("end of feed not committed", "error", err)
 				return false
 			}
 		}
-		p.log.Log(ctx, p.level, "feed ended by its origin")
+		p.scope.log.Log(ctx, p.scope.level, "feed ended by its origin")
 		return true
 	}
 	return false
@@ -224,12 +239,12 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	if err := p.beginKeys(ctx); err != nil {
 		return err
 	}
-	p.lag.connecting()
+	p.scope.lag.connecting()
 	if err := p.startRepair(ctx); err != nil {
 		return err
 	}
 	metrics := p.source.Metrics
-	began, resume := time.Now(), p.continuity.Request()
+	began, resume := time.Now(), p.out.position.continuity.Request()
 	p.caller.cursor = resume
 	connection, disconnect := context.WithCancelCause(ctx)
 	defer disconnect(nil)
@@ -249,9 +264,9 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	p.conn.open(r, disconnect)
 	p.caller.session.Accepted()
 	metrics.attempt(nil)
-	p.countOpen(true)
+	p.scope.countOpen(true)
 	defer p.keys.use(connection, disconnect)()
-	p.log.Log(ctx, p.level, "feed open", "resume", resume)
+	p.scope.log.Log(ctx, p.scope.level, "feed open", "resume", resume)
 
 	stopReading := sync.OnceFunc(p.startReading(connection))
 	defer stopReading()
@@ -261,9 +276,9 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	}
 	p.beginTransform(ctx, resume != "")
 	opening, whenUp := p.newOpening(resume != "")
-	p.health.Connected(disconnect, whenUp)
+	p.scope.health.Connected(disconnect, whenUp)
 	if _, isHTTP := p.source.transport.(HTTPStream); isHTTP {
-		p.health.Awaited(awaited)
+		p.scope.health.Awaited(awaited)
 	}
 	err = p.read(ctx, connection, opening, resume != "" && p.source.can.Resume)
 	stopReading()
@@ -271,12 +286,12 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		p.opener.wasCutShort, p.opener.everOpen = true, wasOpen
 	}
 	if p.conn.reader.isWaiting {
-		p.health.Stalled(health.LoginFailed)
+		p.scope.health.Stalled(health.LoginFailed)
 	}
-	p.health.Progressed(p.progressOf(resume, err))
+	p.scope.health.Progressed(p.progressOf(resume, err))
 	if stream, ok := r.(*sseReader); ok {
 		if base, ok := stream.retry(); ok {
-			p.health.SetRetry(base)
+			p.scope.health.SetRetry(base)
 		}
 	}
 	return err
@@ -286,7 +301,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 // goroutine, and sees to those meanwhile. So wait must not use the pull, and with a KeyPlan the batch must be empty.
 func (p *pull) call(ctx context.Context, wait func(*caller)) {
 	defer p.saveWait()
-	if p.keys == nil && !p.owesGaps() {
+	if p.keys == nil && !p.out.gaps.owesGaps() {
 		wait(p.caller)
 		return
 	}
@@ -296,7 +311,7 @@ func (p *pull) call(ctx context.Context, wait func(*caller)) {
 		wait(c)
 	}(p.caller)
 	for isOver := false; !isOver; {
-		until := p.repeatGapsIfDue(ctx)
+		until := p.out.gaps.repeatGapsIfDue(ctx)
 		if p.keys != nil {
 			p.followPlanWhileWaiting(ctx)
 			isOver = p.keys.await(ctx, done, until)
@@ -314,14 +329,4 @@ func isDoneBy(done <-chan struct{}, until time.Time) bool {
 	case <-time.After(time.Until(until)):
 		return false
 	}
-}
-
-// countOpen says whether the pull has a connection, or needs none.
-func (p *pull) countOpen(isOpen bool) {
-	if isOpen && !p.isOpen {
-		p.source.Metrics.open.Inc()
-	} else if !isOpen && p.isOpen {
-		p.source.Metrics.open.Dec()
-	}
-	p.isOpen = isOpen
 }

@@ -61,7 +61,7 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 			return context.Cause(ctx)
 		}
 		opening.noteReceived()
-		p.health.Received(isReplaying)
+		p.scope.health.Received(isReplaying)
 
 		// Turn what is waiting into one batch, and commit that.
 		isHeard, err := p.gather(ctx, &limit, began.Add(maxBatchTime))
@@ -82,7 +82,7 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 		}
 
 		// A gap alone says nothing of what follows it.
-		if p.conn.reader.backlog != nil && !p.conn.reader.isBehind && p.losses.open.len() > 0 {
+		if p.conn.reader.backlog != nil && !p.conn.reader.isBehind && p.out.gaps.losses.open.len() > 0 {
 			if err := p.caughtUp(ctx, backlogPause); err != nil {
 				return err
 			}
@@ -91,7 +91,7 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 		isBusy := hasNext && next.err == nil
 		owesReplay := isReplaying && p.conn.queue.Lag() > time.Since(cmp.Or(replayBegan, began))/replayLagDivisor
 		isReplaying = owesReplay || isReplaying && !hasEvents
-		p.health.Handled(health.Batch{
+		p.scope.health.Handled(health.Batch{
 			Arrived: p.conn.arrived, IsHeard: isHeard, HasNext: isBusy, IsReplaying: owesReplay, CatchUp: p.fetches.catchUpTime(),
 		})
 		if !isBusy || !opening.includes(next.arrived) {
@@ -134,7 +134,7 @@ func (p *pull) receiveRead(ctx context.Context, r *read) error {
 		if err := p.receive(ctx, &r.messages[i]); err != nil {
 			return err
 		}
-		p.passedID = cmp.Or(r.messages[i].ID, p.passedID)
+		p.out.position.passedID = cmp.Or(r.messages[i].ID, p.out.position.passedID)
 	}
 	if err := p.checkBareID(ctx); err != nil {
 		return err
@@ -149,9 +149,9 @@ func (p *pull) receiveRead(ctx context.Context, r *read) error {
 func (p *pull) beginRound(r *read, beginsBatch bool) {
 	followsOpening := !p.conn.hasMessages || p.conn.passedType == sse.TypeOpen
 	if beginsBatch && !followsOpening || r.waited >= backlogPause {
-		p.losses.round++
+		p.out.gaps.losses.round++
 	}
-	if !p.continuity.IsBehind() {
+	if !p.out.position.continuity.IsBehind() {
 		p.overlap.stored = nil
 	}
 	p.conn.waited += r.waited
@@ -162,14 +162,14 @@ func (p *pull) beginRound(r *read, beginsBatch bool) {
 
 // awaitRead returns when the queue has a read.
 func (p *pull) awaitRead(ctx, connection context.Context) {
-	p.caller.cursor = p.continuity.Cursor()
-	p.repeatGapsIfDue(ctx)
+	p.caller.cursor = p.out.position.continuity.Cursor()
+	p.out.gaps.repeatGapsIfDue(ctx)
 	switch {
 	case p.keys != nil:
 		p.awaitReadWithKeys(ctx, connection)
 	case p.repair.isPending(), p.resent.isPending():
 		p.awaitReadAndFollowUp(ctx, connection)
-	case p.owesGaps():
+	case p.out.gaps.owesGaps():
 		p.awaitReadInCall(ctx, connection)
 	default:
 		p.conn.reader.fill(connection, p.conn.queue)
@@ -202,7 +202,7 @@ func (p *pull) awaitReadAndFollowUp(ctx, connection context.Context) {
 			return
 		}
 		var due <-chan time.Time
-		if at := reconciler.Earliest(repairAt, resentAt, p.repeatGapsIfDue(ctx)); !at.IsZero() {
+		if at := reconciler.Earliest(repairAt, resentAt, p.out.gaps.repeatGapsIfDue(ctx)); !at.IsZero() {
 			due = time.After(time.Until(at))
 		}
 		select {

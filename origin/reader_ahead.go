@@ -50,9 +50,9 @@ func put(q *queue.Queue[read], r read) {
 // startReading gives the connection its queue, and reads ahead if the Reader allows it. stop discards what
 // is left, and returns when the Reader is no longer in use.
 func (p *pull) startReading(connection context.Context) (stop func()) {
-	q := queue.New[read](&p.source.budget, p.noteLate)
+	q := queue.New[read](&p.source.budget, p.scope.noteLate)
 	p.conn.queue = q
-	p.lag.connected(q)
+	p.scope.lag.connected(q)
 	done := make(chan struct{})
 	if r := p.conn.reader; r.ahead != nil {
 		go func() {
@@ -65,7 +65,7 @@ func (p *pull) startReading(connection context.Context) (stop func()) {
 			p.conn.disconnect(nil)
 			<-done
 		}
-		p.lag.disconnected()
+		p.scope.lag.disconnected()
 		q.Close()
 		p.conn.queue = nil
 	}

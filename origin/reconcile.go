@@ -34,33 +34,33 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScop
 	for topic := range p.polls.previous {
 		items[topic] = nil
 	}
-	for _, topic := range slices.AppendSeq(slices.Clone(p.constantTopics()), maps.Keys(scope.topics)) {
+	for _, topic := range slices.AppendSeq(slices.Clone(p.scope.constantTopics()), maps.Keys(scope.topics)) {
 		items[topic] = nil
 	}
 	if scope.whole && time.Since(p.polls.searched) >= searchEvery {
-		for _, topic := range p.storedTopics(ctx, true) {
+		for _, topic := range p.scope.storedTopics(ctx, true) {
 			items[topic] = nil
 		}
 		p.polls.searched = time.Now()
 	}
 	for _, e := range events {
-		if topic := p.address(&e); topic != "" {
+		if topic := p.scope.address(&e); topic != "" {
 			items[topic] = append(items[topic], e)
 			if !e.Remove { // a removal counts once it is committed
 				p.claim(topic, &e)
 			}
 		} else {
-			p.drop(droppedAddress, foreignTopic(e.Topic))
+			p.scope.drop(droppedAddress, foreignTopic(e.Topic))
 		}
 	}
 	topics := slices.Sorted(maps.Keys(items))
-	states, err := p.states(ctx, topics)
+	states, err := p.out.store.states(ctx, topics)
 	if err != nil {
 		return err
 	}
 	for i, topic := range topics {
 		mayShare := p.source.SharedKeys || p.keys != nil
-		scope.shared = mayShare && scope.isWhole(topic) && p.shares(ctx, topic)
+		scope.shared = mayShare && scope.isWhole(topic) && p.scope.shares(ctx, topic)
 		if scope.shared {
 			gapped, err := p.markUnknown(ctx, topic, states[i])
 			if err != nil {
@@ -91,8 +91,8 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScop
 			delete(items, topic)
 			delete(p.polls.restated, topic)
 			delete(p.polls.rounds, topic)
-			p.forgetUnread(topic)
-			p.losses.forget(topic)
+			p.out.store.forgetUnread(topic)
+			p.out.gaps.losses.forget(topic)
 		}
 	}
 	p.polls.previous = items
@@ -158,7 +158,7 @@ func (p *pull) reconcileKeys(topic string, items []sse.Event, state State, scope
 	last := make(map[string]int, len(items)) // of two items with one key, the later one counts
 	for i, e := range items {
 		if before, twice := last[e.Key]; twice && !sameValue(items[before], e) {
-			p.drop(droppedDuplicate, fmt.Errorf("two items of one response have the key %q in %s, and only the later one is published: make event_key unique", e.Key, topic))
+			p.scope.drop(droppedDuplicate, fmt.Errorf("two items of one response have the key %q in %s, and only the later one is published: make event_key unique", e.Key, topic))
 		}
 		last[e.Key] = i
 	}

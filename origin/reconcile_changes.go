@@ -43,7 +43,7 @@ func (p *pull) reconcileOutputs(ctx context.Context, outputs []Output) error {
 			} else if err := p.applyOne(ctx, o); err != nil {
 				return err
 			} else {
-				scope.topics[p.address(&o.Event)] = false // the key still exists
+				scope.topics[p.scope.address(&o.Event)] = false // the key still exists
 			}
 		}
 		scope.lossy = scope.lossy || o.Kind == OutputLost

@@ -12,7 +12,7 @@ func (p *pull) explainTruncatedPoll(outputs []Output) {
 		return
 	}
 	if p.source.mayExplain("poll truncated", "", math.MaxInt64) {
-		p.log.Warn("poll had further pages, whose items count as vanished", "error", errTruncated)
+		p.scope.log.Warn("poll had further pages, whose items count as vanished", "error", errTruncated)
 	}
 }
 

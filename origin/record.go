@@ -17,6 +17,6 @@ func (p *pull) record(m *sse.Event, outputs []Output) {
 	}
 	isInterpreted := s.maps() || s.Updates != "" || s.can.Poll > 0 || s.KeyPlan != nil
 	if hasDrop || isInterpreted && !m.Control() {
-		s.optional.recorder.Record(p.topic, m, outputs)
+		s.optional.recorder.Record(p.scope.topic, m, outputs)
 	}
 }

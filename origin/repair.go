@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"time"
 
@@ -129,8 +128,8 @@ func (p *pull) repairLoss(ctx context.Context, topic string, h hole) (isRepaired
 	if r == nil || r.isApplying || r.stage == marked || p.source.optional.gaps == nil {
 		return false, nil
 	}
-	topic = cmp.Or(topic, p.topic)
-	hasGap := r.stage == unmarked && r.round == p.losses.round && r.lost.has(topic)
+	topic = cmp.Or(topic, p.scope.topic)
+	hasGap := r.stage == unmarked && r.round == p.out.gaps.losses.round && r.lost.has(topic)
 	r.noteLoss(topic, p.conn.lossTime())
 	if r.stage != unmarked {
 		r.stage = deciding
@@ -144,7 +143,7 @@ func (p *pull) repairLoss(ctx context.Context, topic string, h hole) (isRepaired
 		}
 		return false, nil
 	}
-	r.stage, r.round = unmarked, p.losses.round
+	r.stage, r.round = unmarked, p.out.gaps.losses.round
 	if hasGap {
 		return true, nil
 	}
@@ -153,7 +152,7 @@ func (p *pull) repairLoss(ctx context.Context, topic string, h hole) (isRepaired
 		return true, err
 	}
 	h.effect = outdatesNone
-	return true, p.gapIn(ctx, topics, h)
+	return true, p.out.gaps.gapIn(ctx, topics, h)
 }
 
 // topicsToTell returns the topics that get a gap which outdates no value. Like an ordinary one, it keeps no
@@ -162,11 +161,11 @@ func (p *pull) topicsToTell(ctx context.Context, topic string) ([]string, error)
 	if topic != "" {
 		return []string{topic}, nil
 	}
-	topics, err := p.topicsWithReaders(ctx)
+	topics, err := p.scope.topicsWithReaders(ctx)
 	if err != nil {
 		return nil, err
 	}
-	written, err := p.writtenTopics(ctx)
+	written, err := p.scope.writtenTopics(ctx)
 	for _, topic := range written {
 		if !p.repair.gapped[topic] {
 			topics = append(topics, topic)
@@ -183,22 +182,6 @@ func (r *repair) noteTold(topic string) {
 	r.gapped[topic] = true
 }
 
-// writtenTopics returns the feed's topics below its prefixes, except those that end with an ordinary gap.
-func (p *pull) writtenTopics(ctx context.Context) (topics []string, err error) {
-	index := p.source.Index
-	if index == nil {
-		return p.storedTopics(ctx, false), nil
-	}
-	for _, prefix := range p.source.prefixes {
-		listed, err := index.Ungapped(ctx, prefix)
-		if err != nil {
-			return nil, fmt.Errorf("list the topics for a gap: %w", err)
-		}
-		topics = append(topics, listed...)
-	}
-	return topics, nil
-}
-
 // startRepair is called before each connection. The first time, it asks for a response if the topics are
 // empty or partial, and marks those that have never had an event.
 func (p *pull) startRepair(ctx context.Context) error {
@@ -207,8 +190,8 @@ func (p *pull) startRepair(ctx context.Context) error {
 		return nil
 	}
 	p.source.recordRepair(nil)
-	topics := p.storedTopics(ctx, false)
-	states, err := p.currentStates(ctx, topics)
+	topics := p.scope.storedTopics(ctx, false)
+	states, err := p.out.store.currentStates(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -223,16 +206,16 @@ func (p *pull) startRepair(ctx context.Context) error {
 			blank = append(blank, topics[i])
 		}
 	}
-	if !p.begun && !hasValues {
+	if !p.out.position.begun && !hasValues {
 		r.blank = map[string]bool{}
-		if blank, err = p.topicsWithReaders(ctx); err != nil {
+		if blank, err = p.scope.topicsWithReaders(ctx); err != nil {
 			return err
 		}
 	}
 	if err := p.markBlank(ctx, blank); err != nil {
 		return err
 	}
-	if !p.begun || !hasValues || len(r.partial)+len(blank) > 0 {
+	if !p.out.position.begun || !hasValues || len(r.partial)+len(blank) > 0 {
 		r.noteGap("", time.Now())
 	} else if slices.ContainsFunc(states, hasHarmlessGap) { // its differences, or its repeated request, may be missing
 		r.noteLoss("", time.Now())
@@ -268,11 +251,11 @@ func (p *pull) markBlank(ctx context.Context, topics []string) error {
 	r := p.repair
 	var toMark []string
 	for _, topic := range topics {
-		if p.source.optional.gaps != nil && !r.blank[topic] && !p.shares(ctx, topic) {
+		if p.source.optional.gaps != nil && !r.blank[topic] && !p.scope.shares(ctx, topic) {
 			toMark = append(toMark, topic)
 		}
 	}
-	if err := p.gapIn(ctx, toMark, hole{effect: lacksKeys}); err != nil {
+	if err := p.out.gaps.gapIn(ctx, toMark, hole{effect: lacksKeys}); err != nil {
 		return err
 	}
 	for _, topic := range topics {
@@ -349,12 +332,12 @@ func (p *pull) markLost(ctx context.Context) error {
 		}
 	}
 	for _, topic := range topics {
-		if err := p.outdate(ctx, topic, p.holeHere(gapRestart)); err != nil {
+		if err := p.out.gaps.outdate(ctx, topic, p.out.position.holeHere(gapRestart)); err != nil {
 			return err
 		}
 	}
 	r.stage = marked
-	p.save()
+	p.out.position.save()
 	return nil
 }
 
@@ -464,7 +447,7 @@ func (p *pull) noteSnapshots(outputs []Output) {
 		return
 	}
 	for i := range outputs {
-		topic := p.address(&outputs[i].Event)
+		topic := p.scope.address(&outputs[i].Event)
 		if outputs[i].Kind == OutputSnapshot && r.lost.has(topic) {
 			r.streamed.of(topic).isRestated = true
 		}

@@ -29,7 +29,7 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 		return err
 	}
 	topics := slices.Sorted(maps.Keys(items))
-	states, err := p.currentStates(ctx, topics)
+	states, err := p.out.store.currentStates(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -41,14 +41,14 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 			return err
 		}
 		isWhole = isWhole && isComplete
-		if states[i].Partial && isComplete && len(items[topic]) == 0 && !p.batch.has(topic) && !p.shares(ctx, topic) {
+		if states[i].Partial && isComplete && len(items[topic]) == 0 && !p.batch.has(topic) && !p.scope.shares(ctx, topic) {
 			emptied = append(emptied, topic)
 		}
 	}
 	if err := p.flushRefreshes(ctx); err != nil {
 		return err
 	}
-	if err := p.gapIn(ctx, emptied, hole{effect: completes}); err != nil {
+	if err := p.out.gaps.gapIn(ctx, emptied, hole{effect: completes}); err != nil {
 		return err
 	}
 	if r.lost.isAll && !response.isTruncated { // no topic that begins from now on lacks a value
@@ -58,8 +58,8 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 	}
 	for i := range losses { // last, or the other items would make the state look complete
 		o := &losses[i]
-		if _, isMarked := lacking[p.address(&o.Event)]; isMarked {
-			p.noteSkipped(o.Err)
+		if _, isMarked := lacking[p.scope.address(&o.Event)]; isMarked {
+			p.scope.noteSkipped(o.Err)
 		} else if err := p.lose(ctx, &o.Event, o.Err); err != nil {
 			return err
 		}
@@ -81,14 +81,14 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 func (p *pull) topicsOfLosses(ctx context.Context, losses []Output) (lossy topicSet, lacking map[string]gapReason) {
 	lacking = map[string]gapReason{}
 	for i := range losses {
-		topic := p.address(&losses[i].Event)
+		topic := p.scope.address(&losses[i].Event)
 		if topic == "" && losses[i].Event.Topic != "" { // it is no topic of the feed
 			continue
 		}
 		if !lossy.isAll {
 			lossy.add(topic)
 		}
-		if topic != "" && p.source.optional.gaps != nil && !p.shares(ctx, topic) {
+		if topic != "" && p.source.optional.gaps != nil && !p.scope.shares(ctx, topic) {
 			lacking[topic] = gapReasonOf(losses[i].Err)
 		}
 	}
@@ -98,7 +98,7 @@ func (p *pull) topicsOfLosses(ctx context.Context, losses []Output) (lossy topic
 // markLacking makes topics partial that are not. The mark of an ordinary gap would end with their other keys' updates.
 func (p *pull) markLacking(ctx context.Context, lacking map[string]gapReason) error {
 	topics := slices.Sorted(maps.Keys(lacking))
-	states, err := p.currentStates(ctx, topics)
+	states, err := p.out.store.currentStates(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -109,9 +109,9 @@ func (p *pull) markLacking(ctx context.Context, lacking map[string]gapReason) er
 		}
 	}
 	for reason, topics := range byReason {
-		h := p.holeHere(reason)
+		h := p.out.position.holeHere(reason)
 		h.effect = lacksKeys
-		if err := p.gapIn(ctx, topics, h); err != nil {
+		if err := p.out.gaps.gapIn(ctx, topics, h); err != nil {
 			return err
 		}
 	}
@@ -148,31 +148,31 @@ func (p *pull) finishResponse(isWhole bool) {
 		return
 	}
 	r.stage, r.dueAt = rechecking, r.beganAt.Add(pause)
-	p.save()
+	p.out.position.save()
 }
 
 // itemsByTopic returns a response's items for each lost topic, also for those that it omits, and its lost items.
 func (p *pull) itemsByTopic(ctx context.Context, outputs []Output) (items map[string][]sse.Event, losses []Output) {
 	r := p.repair
 	items = map[string][]sse.Event{}
-	for _, topic := range slices.Concat(p.storedTopics(ctx, true), r.partial, slices.Collect(maps.Keys(r.blank))) {
+	for _, topic := range slices.Concat(p.scope.storedTopics(ctx, true), r.partial, slices.Collect(maps.Keys(r.blank))) {
 		if r.lost.has(topic) {
 			items[topic] = nil
 		}
 	}
 	for i := range outputs {
 		o := &outputs[i]
-		topic := p.address(&o.Event)
-		switch kind := p.vet(o); {
+		topic := p.scope.address(&o.Event)
+		switch kind := p.scope.vet(o); {
 		case kind == OutputIgnored:
-			p.drop(reasonOf(o.Err), o.Err)
+			p.scope.drop(reasonOf(o.Err), o.Err)
 		case kind == OutputLost && (topic == "" || r.lost.has(topic)):
 			losses = append(losses, *o)
 		case kind != OutputItem || o.Event.Remove:
 		case topic == "":
-			p.drop(droppedAddress, foreignTopic(o.Event.Topic))
+			p.scope.drop(droppedAddress, foreignTopic(o.Event.Topic))
 		case p.source.skips(o.Event):
-			p.drop(droppedSkipped, skipped(o.Event).Err)
+			p.scope.drop(droppedSkipped, skipped(o.Event).Err)
 		case r.lost.has(topic):
 			items[topic] = append(items[topic], o.Event)
 		}
@@ -184,7 +184,7 @@ func (p *pull) itemsByTopic(ctx context.Context, outputs []Output) (items map[st
 // cannot be restated because it lacks the stream's value of one, or if the response isLossy: it has lost an item.
 // It is also false if a truncated response leaves a mark.
 func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State, isLossy, isTruncated bool) (isComplete bool, err error) {
-	streamed, isShared := p.repair.streamed.of(topic), p.shares(ctx, topic)
+	streamed, isShared := p.repair.streamed.of(topic), p.scope.shares(ctx, topic)
 	list, state, withheld := streamed.prevail(items, state, func(e sse.Event) bool { return isShared && p.isForeign(topic, e) })
 	for i := range list {
 		p.claim(topic, &list[i])

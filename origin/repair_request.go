@@ -148,7 +148,7 @@ func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
 
 // snapshotRequest returns the request for the SnapshotURL. It may have to log in.
 func (p *pull) snapshotRequest(ctx context.Context) (Request, error) {
-	target, own, err := p.source.fetchTarget(p.conn.url, p.urls, p.source.SnapshotURL)
+	target, own, err := p.source.fetchTarget(p.conn.url, p.scope.urls, p.source.SnapshotURL)
 	if err != nil {
 		return Request{}, err
 	}
@@ -176,7 +176,7 @@ func (p *pull) takeResult(result response) {
 		result.err = errOldResponse
 	}
 	if result.err == nil {
-		result.err = r.last.check(&result, p.topic)
+		result.err = r.last.check(&result, p.scope.topic)
 	}
 	switch {
 	case r.beganAt.Before(r.lostAt): // want has planned the next
@@ -221,7 +221,7 @@ func (p *pull) noteFailedRequest(err error) {
 		s.Dropped(err)
 	}
 	if s.mayExplain("snapshot failed", "", explainEvery) {
-		p.log.Warn("snapshot not loaded", "error", s.Describe(err))
+		p.scope.log.Warn("snapshot not loaded", "error", s.Describe(err))
 	}
 }
 

@@ -25,12 +25,12 @@ func (p *pull) omitsHeldKeys(ctx context.Context) bool {
 	items := map[string][]sse.Event{}
 	for _, o := range r.response.outputs {
 		if o.Kind == OutputItem && !o.Event.Remove && !p.source.skips(o.Event) {
-			topic := p.address(&o.Event)
+			topic := p.scope.address(&o.Event)
 			items[topic] = append(items[topic], o.Event)
 		}
 	}
-	topics := slices.DeleteFunc(slices.Clone(p.storedTopics(ctx, true)), func(topic string) bool { return !r.lost.has(topic) })
-	states, err := p.currentStates(ctx, topics)
+	topics := slices.DeleteFunc(slices.Clone(p.scope.storedTopics(ctx, true)), func(topic string) bool { return !r.lost.has(topic) })
+	states, err := p.out.store.currentStates(ctx, topics)
 	if err != nil {
 		return true
 	}
@@ -44,7 +44,7 @@ func (p *pull) omitsHeldKeys(ctx context.Context) bool {
 
 // omittedKeys returns the feed's keys in a state that the items lack.
 func (p *pull) omittedKeys(ctx context.Context, topic string, items []sse.Event, state State) map[string]bool {
-	omitted, isShared := map[string]bool{}, p.shares(ctx, topic)
+	omitted, isShared := map[string]bool{}, p.scope.shares(ctx, topic)
 	for key, e := range state.values() {
 		isForeign := !p.source.produces(topic, e) || isShared && p.isForeign(topic, e)
 		if key != "" && !isForeign {
@@ -70,9 +70,9 @@ func (p *pull) spareOmitted(ctx context.Context, topic string, items []sse.Event
 // explainTruncated is called after a truncated response is committed.
 func (p *pull) explainTruncated(isWhole bool) {
 	if !isWhole && p.source.mayExplain("snapshot truncated", "marked", explainEvery) {
-		p.log.Warn("snapshot had further pages, so omitted keys stay marked", "error", errTruncated)
+		p.scope.log.Warn("snapshot had further pages, so omitted keys stay marked", "error", errTruncated)
 	}
 	if isWhole && p.source.mayExplain("snapshot truncated", "", time.Hour) {
-		p.log.Info("snapshot had further pages", "error", errTruncated)
+		p.scope.log.Info("snapshot had further pages", "error", errTruncated)
 	}
 }

@@ -181,7 +181,7 @@ func (p *pull) renewSnapshots(ctx context.Context, outputs []Output) {
 		if o.Kind != OutputSnapshot && restated == nil && len(r.renewed) == 0 {
 			continue
 		}
-		topic := p.address(&o.Event)
+		topic := p.scope.address(&o.Event)
 		switch {
 		case o.Kind == OutputSnapshot && r.gapped.has(topic) && p.conn.arrived.Sub(r.gappedAt) < resendTime:
 			if restated == nil {
@@ -229,13 +229,13 @@ func (p *pull) reportResendable(ctx context.Context, topic string, h hole) error
 	}
 	defer p.repair.yieldToResponse()()
 	for _, outputs := range messages {
-		outputs = slices.DeleteFunc(outputs, func(o Output) bool { return !r.gapped.has(p.address(&o.Event)) })
+		outputs = slices.DeleteFunc(outputs, func(o Output) bool { return !r.gapped.has(p.scope.address(&o.Event)) })
 		for _, o := range outputs {
 			if o.Kind == OutputSnapshot {
-				r.renew(p.address(&o.Event))
+				r.renew(p.scope.address(&o.Event))
 			}
 		}
-		outputs = slices.DeleteFunc(outputs, func(o Output) bool { return !r.renewed[p.address(&o.Event)] })
+		outputs = slices.DeleteFunc(outputs, func(o Output) bool { return !r.renewed[p.scope.address(&o.Event)] })
 		if err := p.applyAsEcho(ctx, outputs); err != nil {
 			return err
 		}
@@ -265,7 +265,7 @@ func (p *pull) republishResent(ctx context.Context) (time.Time, error) {
 		return r.checkAt, nil
 	}
 	topics := slices.DeleteFunc(slices.Sorted(maps.Keys(r.unchecked)), func(topic string) bool { return !r.gapped.has(topic) })
-	states, err := p.currentStates(ctx, topics)
+	states, err := p.out.store.currentStates(ctx, topics)
 	if err != nil {
 		return time.Time{}, err
 	}

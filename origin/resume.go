@@ -21,49 +21,38 @@ func (p *pull) checkOpening(ctx context.Context, resumed bool) error {
 		resumedAt = response.resumedAt()
 	}
 	s := p.source
-	switch loss := p.continuity.Opened(resumedAt); {
+	switch loss := p.out.position.continuity.Opened(resumedAt); {
 	case s.can.Poll > 0:
 	case !resumed && p.keys != nil && p.keys.missedNone:
 		p.keys.missedNone = false
 	case loss != continuity.None:
 		return p.reportReconnect(ctx, loss)
 	case !resumed && s.Index != nil && s.Template == "" && !p.searched:
-		err := p.inheritTopics(ctx)
+		err := p.out.gaps.inheritTopics(ctx)
 		p.searched = err == nil
 		return err
 	}
-	p.checkProof(ctx)
+	p.out.position.checkProof(ctx)
 	return nil
 }
 
 // checkEnd is for a topic that has ended while nobody pulled it. If the origin was not asked for a replay, the
 // topic's last events may be missing.
 func (p *pull) checkEnd(ctx context.Context) error {
-	if !p.opener.awaitsReplay || p.newest == "" {
+	if !p.opener.awaitsReplay || p.out.position.newest == "" {
 		return nil
 	}
-	if loss := cmp.Or(p.continuity.Opened(""), p.continuity.Event()); loss != continuity.None {
-		return p.gap(ctx, p.topic, p.holeHere(gapReason(loss)))
+	if loss := cmp.Or(p.out.position.continuity.Opened(""), p.out.position.continuity.Event()); loss != continuity.None {
+		return p.out.gaps.gap(ctx, p.scope.topic, p.out.position.holeHere(gapReason(loss)))
 	}
 	return nil
 }
 
-// checkProof tells the Log if the origin continues exactly where an earlier Run has stopped.
-func (p *pull) checkProof(ctx context.Context) {
-	if p.unproven == "" || !p.continuity.IsProven() {
-		return
-	}
-	if log := p.source.optional.replays; log != nil && p.unproven == p.continuity.Cursor() {
-		log.Replays(ctx)
-	}
-	p.unproven = ""
-}
-
 // noteAccepted makes the next connection without an id a loss, if this one could bring events.
 func (p *pull) noteAccepted() {
-	if !p.continuity.IsConnected() && !p.conn.reader.isWaiting && !p.keys.isIdle() {
-		p.continuity.Accepted()
-		p.saveBookmark()
+	if !p.out.position.continuity.IsConnected() && !p.conn.reader.isWaiting && !p.keys.isIdle() {
+		p.out.position.continuity.Accepted()
+		p.out.position.saveBookmark()
 	}
 }
 
@@ -75,7 +64,7 @@ func (p *pull) reportReconnect(ctx context.Context, loss continuity.Loss) error 
 	if loss != continuity.NoID && loss != continuity.Refused { // see beginTransform
 		p.bases.gap("")
 	}
-	err := p.reportResendable(ctx, p.topic, p.holeHere(gapReason(loss)))
+	err := p.reportResendable(ctx, p.scope.topic, p.out.position.holeHere(gapReason(loss)))
 	p.own.allMarked = err == nil && !p.repair.holdsPlace()
 	return err
 }
@@ -83,20 +72,20 @@ func (p *pull) reportReconnect(ctx context.Context, loss continuity.Loss) error 
 // checkID reports the loss that a message's id shows. Call it before the outputs take effect.
 func (p *pull) checkID(ctx context.Context, m *sse.Event, outputs []Output) error {
 	isLoss := m.Type == sse.TypeGap || m.Type == typeOversize || m.Type == typeLost
-	if isLoss && (p.topic != "" || m.Topic == "") {
-		p.continuity.Reported()
+	if isLoss && (p.scope.topic != "" || m.Topic == "") {
+		p.out.position.continuity.Reported()
 	}
 	if m.ID == "" {
 		return nil
 	}
 	seen := continuity.New
-	if isSuspect, isInherited := p.continuity.Suspects(m.ID); isSuspect {
+	if isSuspect, isInherited := p.out.position.continuity.Suspects(m.ID); isSuspect {
 		seen = p.recognize(ctx, outputs, isInherited)
 	}
-	loss, missing := p.continuity.Message(m.ID, seen, p.conn.waited)
+	loss, missing := p.out.position.continuity.Message(m.ID, seen, p.conn.waited)
 	p.conn.waited = 0
 	p.conn.message.isEcho = p.isEcho(ctx, m.ID, p.caller.cursor, outputs)
-	p.checkProof(ctx)
+	p.out.position.checkProof(ctx)
 	return p.reportIDs(ctx, m.ID, loss, missing)
 }
 
@@ -107,7 +96,7 @@ const echoTime = 5 * time.Second
 // isEcho reports whether a message seems to repeat what an earlier pull has published. Only the Sink can be
 // sure and drop it, but it must not pass for a sign of life.
 func (p *pull) isEcho(ctx context.Context, id, cursor string, outputs []Output) bool {
-	isOld := id == cursor || p.continuity.IsBehind()
+	isOld := id == cursor || p.out.position.continuity.IsBehind()
 	if !isOld || p.overlap.echoUntil.IsZero() || p.conn.arrived.After(p.overlap.echoUntil) {
 		return false
 	}
@@ -117,10 +106,10 @@ func (p *pull) isEcho(ctx context.Context, id, cursor string, outputs []Output) 
 // checkBareID is checkID for an id that has come without a message, at the end of a read.
 func (p *pull) checkBareID(ctx context.Context) error {
 	id := p.conn.reader.place
-	if id == p.passedID || id == p.continuity.Cursor() {
+	if id == p.out.position.passedID || id == p.out.position.continuity.Cursor() {
 		return nil
 	}
-	loss, missing := p.continuity.BareID(id)
+	loss, missing := p.out.position.continuity.BareID(id)
 	return p.reportIDs(ctx, id, loss, missing)
 }
 
@@ -133,7 +122,7 @@ func (p *pull) reportIDs(ctx context.Context, id string, loss continuity.Loss, m
 		p.source.Metrics.jumped.Add(float64(missing))
 	}
 	if p.source.mayWarn() {
-		p.log.Warn("ids do not continue after a reconnect", "from", p.continuity.Cursor(), "to", id)
+		p.scope.log.Warn("ids do not continue after a reconnect", "from", p.out.position.continuity.Cursor(), "to", id)
 	}
 	return p.reportReconnect(ctx, loss)
 }
@@ -143,7 +132,7 @@ func (p *pull) recognize(ctx context.Context, outputs []Output, isInherited bool
 	hasItems, mayBeKnown := false, false
 	for i := range outputs {
 		e := outputs[i].Event
-		topic := p.address(&e)
+		topic := p.scope.address(&e)
 		if outputs[i].Kind != OutputItem || e.Control() || topic == "" {
 			continue
 		}
@@ -174,7 +163,7 @@ func (p *pull) describeAttempt(began time.Time, resumed bool, r Reader, err erro
 		a.Status, a.IsEmpty, a.Advised = http.StatusOK, true, empty.hasRetryAfter
 	} else if response, ok := r.(responseReader); ok {
 		a.Status, a.Advised = http.StatusOK, response.isAdvised()
-		a.IsEmpty = errors.Is(err, io.EOF) && !p.conn.hasMessages && p.continuity.Request() == p.caller.last.After
+		a.IsEmpty = errors.Is(err, io.EOF) && !p.conn.hasMessages && p.out.position.continuity.Request() == p.caller.last.After
 	}
 	return a
 }
@@ -183,17 +172,17 @@ func (p *pull) describeAttempt(began time.Time, resumed bool, r Reader, err erro
 // Otherwise it returns the error that counts: for viewers who wait, that is not one about their id.
 func (p *pull) checkRefusal(ctx context.Context, err error) (retries bool, _ error) {
 	attempt := p.attempt
-	refused := p.continuity.Cursor()
-	switch p.continuity.Ended(attempt) {
+	refused := p.out.position.continuity.Cursor()
+	switch p.out.position.continuity.Ended(attempt) {
 	case continuity.Retry:
-		p.save()
+		p.out.position.save()
 		if p.source.mayWarn() {
-			p.log.Warn("feed gave up an id that its origin refuses", "id", p.source.redact(refused))
+			p.scope.log.Warn("feed gave up an id that its origin refuses", "id", p.source.redact(refused))
 		}
 		return true, err
 	case continuity.Probe:
 		failure := p.probe(ctx, attempt)
-		retries = p.continuity.Probed(failure == nil) == continuity.Retry
+		retries = p.out.position.continuity.Probed(failure == nil) == continuity.Retry
 		if attempt.IsAwaited && !retries {
 			err = failure
 		}
@@ -205,7 +194,7 @@ var errStayedOpen = errors.New("the probe's stream has stayed open")
 
 // probe repeats a refused attempt without the id, and discards what comes. It returns nil if the origin serves that.
 func (p *pull) probe(ctx context.Context, refused continuity.Attempt) (err error) {
-	p.caller.url, p.caller.cursor = p.urls[refused.URL], ""
+	p.caller.url, p.caller.cursor = p.scope.urls[refused.URL], ""
 	var lastID string
 	connection, disconnect := context.WithCancelCause(ctx)
 	defer disconnect(nil)
@@ -221,7 +210,7 @@ func (p *pull) probe(ctx context.Context, refused continuity.Attempt) (err error
 		}
 		lastID = r.Place()
 	})
-	isPollWithNews := errors.Is(err, io.EOF) && lastID != "" && lastID != p.continuity.Cursor()
+	isPollWithNews := errors.Is(err, io.EOF) && lastID != "" && lastID != p.out.position.continuity.Cursor()
 	if context.Cause(connection) == errStayedOpen || isPollWithNews && !refused.IsAmbiguous() {
 		err = nil
 	}

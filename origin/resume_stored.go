@@ -29,17 +29,17 @@ func (p *pull) mayBeStored(ctx context.Context, topic string, e sse.Event) bool 
 	}
 	// Until a partition's branches are merged, this one can lack events before the cursor. With many topics, that
 	// does not show: each ends before the cursor.
-	return p.topic != "" && p.continuity.IsBeyondLog(e.ID, log.ids)
+	return p.scope.topic != "" && p.out.position.continuity.IsBeyondLog(e.ID, log.ids)
 }
 
 // readStored returns an empty log if it cannot read the topic's, so that the ids count as fallen back.
 func (p *pull) readStored(ctx context.Context, topic string) storedLog {
-	state, err := p.currentState(ctx, topic)
+	state, err := p.out.store.currentState(ctx, topic)
 	if err != nil && ctx.Err() == nil { // the read may have waited for an owner that has been replaced
-		state, err = p.currentState(ctx, topic)
+		state, err = p.out.store.currentState(ctx, topic)
 	}
 	if err != nil && ctx.Err() == nil && p.source.mayExplain("unread", "", explainEvery) {
-		p.log.Warn("topic not read to recognize repeats", "error", err)
+		p.scope.log.Warn("topic not read to recognize repeats", "error", err)
 	}
 	if err != nil || state.Log == nil {
 		return storedLog{}

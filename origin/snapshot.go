@@ -18,7 +18,7 @@ func (p *pull) emptySnapshot(kind string) (events []sse.Event) {
 	if p.source.Updates == "" {
 		data = []byte(noItems)
 	}
-	for _, topic := range p.constantTopics() {
+	for _, topic := range p.scope.constantTopics() {
 		events = append(events, sse.Event{Topic: topic, Type: kind, Data: data})
 	}
 	return events
@@ -38,14 +38,14 @@ func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
 	listed := map[string]map[uint64]bool{} // a key that only topics.keys displaces is not removed
 	for i := range outputs {
 		switch o := &outputs[i]; {
-		case o.Kind == OutputSnapshot && p.address(&o.Event) != "":
-			listed[p.address(&o.Event)] = map[uint64]bool{}
-		case o.Kind == OutputItem && listed[p.address(&o.Event)] != nil:
-			listed[p.address(&o.Event)][hashKey(o.Event.Key)] = true
+		case o.Kind == OutputSnapshot && p.scope.address(&o.Event) != "":
+			listed[p.scope.address(&o.Event)] = map[uint64]bool{}
+		case o.Kind == OutputItem && listed[p.scope.address(&o.Event)] != nil:
+			listed[p.scope.address(&o.Event)][hashKey(o.Event.Key)] = true
 		}
 	}
 	topics := slices.Sorted(maps.Keys(listed))
-	before, err := p.states(ctx, topics)
+	before, err := p.out.store.states(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
 	var later []Output          // a snapshot must not hide a loss, and a cursor must not pass its removals
 	for i := range outputs {
 		o := &outputs[i]
-		topic := p.address(&o.Event)
+		topic := p.scope.address(&o.Event)
 		switch o.Kind {
 		case OutputSnapshot:
 			if begins[topic] = true; p.batch.has(topic) {
@@ -90,7 +90,7 @@ func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
 	for _, topic := range topics {
 		p.setOwed(topic, nil) // if keys are left, the snapshot was a repeat
 	}
-	if err := p.gapIn(ctx, displaced, p.holeHere(gapRefused)); err != nil {
+	if err := p.out.gaps.gapIn(ctx, displaced, p.out.position.holeHere(gapRefused)); err != nil {
 		return err
 	}
 	err = p.saveOwed(ctx)

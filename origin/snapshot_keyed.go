@@ -34,7 +34,7 @@ func (p *pull) listings(outputs []Output) map[string]*listing {
 	listings := map[string]*listing{}
 	for i := range outputs {
 		o := &outputs[i]
-		switch topic := p.address(&o.Event); {
+		switch topic := p.scope.address(&o.Event); {
 		case o.Kind == OutputSnapshot && topic != "":
 			listings[topic] = &listing{keys: map[uint64]bool{}}
 		case o.Kind == OutputItem && !o.Event.Control() && listings[topic] != nil:
@@ -56,13 +56,13 @@ func (p *pull) applyKeyedSnapshot(ctx context.Context, outputs []Output) error {
 	}
 	listings := p.listings(outputs)
 	topics := slices.Sorted(maps.Keys(listings))
-	before, err := p.states(ctx, topics)
+	before, err := p.out.store.states(ctx, topics)
 	if err != nil {
 		return err
 	}
 	for i, topic := range topics {
 		l := listings[topic]
-		l.shared = p.shares(ctx, topic)
+		l.shared = p.scope.shares(ctx, topic)
 		if l.shared {
 			if _, err := p.markUnknown(ctx, topic, before[i]); err != nil {
 				return err
@@ -73,7 +73,7 @@ func (p *pull) applyKeyedSnapshot(ctx context.Context, outputs []Output) error {
 		p.oweRemovals(topic, before[i], l.keys)
 		if before[i].Partial && l.items <= before[i].MaxKeys {
 			// Subscribers may hold keys that the state has lost, and will get no removal for those.
-			if err := p.gap(ctx, topic, p.holeHere(gapRestart)); err != nil {
+			if err := p.out.gaps.gap(ctx, topic, p.out.position.holeHere(gapRestart)); err != nil {
 				return err
 			}
 		}
@@ -105,7 +105,7 @@ func (p *pull) commitListed(ctx context.Context, outputs []Output, listings map[
 		if err := p.applyOne(ctx, o); err != nil {
 			return nil, err
 		}
-		if l := listings[p.address(&o.Event)]; l != nil && isData {
+		if l := listings[p.scope.address(&o.Event)]; l != nil && isData {
 			l.withheld = l.withheld || o.Kind != OutputItem
 			if _, held := l.before[o.Event.Key]; held && l.witness == "" && o.Event.ID != "" && !o.Event.Remove {
 				l.witness = o.Event.Key
@@ -132,7 +132,7 @@ func (p *pull) removeUnlisted(ctx context.Context, listings map[string]*listing)
 			doubtful = append(doubtful, topic)
 		}
 	}
-	after, err := p.states(ctx, doubtful)
+	after, err := p.out.store.states(ctx, doubtful)
 	if err != nil {
 		return err
 	}

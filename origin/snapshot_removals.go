@@ -35,15 +35,6 @@ const (
 	anyTopic         = "" // in Removals: there were more than maxSavedRemovals
 )
 
-// pendingRemovals is what a pull knows of unfinished snapshots, and of the keys that one may remove.
-type pendingRemovals struct {
-	journal Journal // nil = none
-	owed    Removals
-	unsaved bool // owed may differ from the journal
-
-	own ownKeys
-}
-
 // hashKey is part of the stored format.
 func hashKey(key string) uint64 {
 	h := fnv.New64a()
@@ -92,7 +83,7 @@ func (p *pull) saveOwed(ctx context.Context) error {
 		saved = Removals{anyTopic: {0}}
 	}
 	if err := p.journal.SaveRemovals(ctx, saved); err != nil {
-		p.health.Stalled(health.CommitFailed)
+		p.scope.health.Stalled(health.CommitFailed)
 		return fmt.Errorf("record the removals of a snapshot: %w", err)
 	}
 	p.unsaved = false
@@ -103,8 +94,8 @@ func (p *pull) saveOwed(ctx context.Context) error {
 // the state still has stay owed until the next snapshot, since this one may yet be committed.
 func (p *pull) resumeRemovals(ctx context.Context) error {
 	if p.owed[anyTopic] != nil {
-		p.resumeEarlier()
-		if err := p.gap(ctx, p.topic, p.holeHere(gapRestart)); err != nil {
+		p.out.position.resumeEarlier()
+		if err := p.out.gaps.gap(ctx, p.scope.topic, p.out.position.holeHere(gapRestart)); err != nil {
 			return err
 		}
 		p.setOwed(anyTopic, nil)
@@ -119,7 +110,7 @@ func (p *pull) resumeRemovals(ctx context.Context) error {
 // removeOwed commits a removal for each owed key that has left the state without one. Its data is
 // from the earlier state or the log; if neither has the key, the topic gets a gap.
 func (p *pull) removeOwed(ctx context.Context, topics []string, before []State) error {
-	after, err := p.states(ctx, topics)
+	after, err := p.out.store.states(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -150,7 +141,7 @@ func (p *pull) removeOwed(ctx context.Context, topics []string, before []State) 
 			}
 		}
 		if lost {
-			if err := p.gap(ctx, topic, p.holeHere(gapRestart)); err != nil {
+			if err := p.out.gaps.gap(ctx, topic, p.out.position.holeHere(gapRestart)); err != nil {
 				return err
 			}
 		}

@@ -55,14 +55,6 @@ func (p *pull) claim(topic string, e *sse.Event) {
 	}
 }
 
-// shares reports whether another feed writes to a topic.
-func (p *pull) shares(ctx context.Context, topic string) bool {
-	if index := p.source.optional.sharing; index != nil {
-		return index.Shares(ctx, topic)
-	}
-	return p.source.SharedKeys
-}
-
 // isForeign reports whether a value in a shared topic may be another feed's.
 func (p *pull) isForeign(topic string, e sse.Event) bool {
 	if p.source.SharedKeys {
@@ -88,7 +80,7 @@ func (p *pull) ownPart(topic string, state State) State {
 // not know. Call it before a snapshot, whose items are claimed.
 func (p *pull) markUnknown(ctx context.Context, topic string, state State) (gapped bool, err error) {
 	o := &p.own
-	mayHaveUnknown := p.source.SharedKeys && (p.inherited || o.overflowed)
+	mayHaveUnknown := p.source.SharedKeys && (p.out.position.inherited || o.overflowed)
 	if !mayHaveUnknown || o.allMarked || o.marked[topic] {
 		return false, nil
 	}
@@ -97,8 +89,8 @@ func (p *pull) markUnknown(ctx context.Context, topic string, state State) (gapp
 		gapped = gapped || key != "" && !o.has(topic, key)
 	}
 	if gapped {
-		delete(p.losses.gapped, topic) // other feeds have written since
-		if err := p.gap(ctx, topic, p.holeHere(gapRestart)); err != nil {
+		delete(p.out.gaps.losses.gapped, topic) // other feeds have written since
+		if err := p.out.gaps.gap(ctx, topic, p.out.position.holeHere(gapRestart)); err != nil {
 			return false, err
 		}
 	}
@@ -115,7 +107,7 @@ func (p *pull) applySharedPart(ctx context.Context, outputs []Output) (rest []Ou
 	byKey := map[string]bool{}
 	for i := range outputs {
 		o := &outputs[i]
-		topic := p.address(&o.Event)
+		topic := p.scope.address(&o.Event)
 		switch {
 		case o.Kind == OutputSnapshot && topic != "" && p.noteSharing(ctx, topic):
 			byKey[topic] = true
@@ -129,7 +121,7 @@ func (p *pull) applySharedPart(ctx context.Context, outputs []Output) (rest []Ou
 	}
 	var part []Output
 	for _, o := range outputs {
-		if (o.Kind == OutputSnapshot || o.Kind == OutputItem) && byKey[p.address(&o.Event)] {
+		if (o.Kind == OutputSnapshot || o.Kind == OutputItem) && byKey[p.scope.address(&o.Event)] {
 			part = append(part, o)
 		} else {
 			rest = append(rest, o)

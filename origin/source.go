@@ -243,16 +243,17 @@ func (s *Source) RunFrom(ctx context.Context, from Bookmark) error {
 	silence := silenceSince(from.LastEvent)
 	s.lastEvent.Store(steady.Now() - int64(silence))
 	p := s.newPull(s.Topic, s.URLs, s.start(ctx, s.Topic, from, continuity.Stored{}), pause{}, silence)
-	p.lag, p.unproven = &s.lag, from.Cursor
+	p.scope.lag = &s.lag
+	p.out.position.unproven = from.Cursor
 	p.loadJournal()
 	if from.Begun {
-		p.resumeEarlier()
+		p.out.position.resumeEarlier()
 	}
 	if s.Backlog.Load() {
-		p.beginBacklog(hole{reason: gapOrigin})
+		p.out.gaps.beginBacklog(hole{reason: gapOrigin})
 	}
-	if p.place() != (Place{}) || !s.can.UniqueIDs { // a log reports its place itself
-		p.save()
+	if p.out.position.place() != (Place{}) || !s.can.UniqueIDs { // a log reports its place itself
+		p.out.position.save()
 	}
 	p.run(ctx)
 	return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -45,40 +44,29 @@ type Restatement struct {
 	Empty    bool // the topic has no keys after the last event
 }
 
-// constantTopics returns the topics that every message of the pull is about.
-func (p *pull) constantTopics() []string {
-	if p.topic != "" {
-		return []string{p.topic}
-	}
-	return p.source.names
-}
+// A stateReader reads the state of a pull's topics.
+type stateReader struct {
+	source *Source
+	scope  *scope
 
-// storedTopics returns the topics that this pull or an earlier one may have written to.
-func (p *pull) storedTopics(ctx context.Context, keyed bool) []string {
-	topics := slices.Clone(p.constantTopics())
-	if p.topic == "" && p.source.Store != nil {
-		for _, prefix := range p.source.prefixes {
-			topics = append(topics, p.source.Store.Topics(ctx, prefix, keyed)...)
-		}
-	}
-	return topics
+	unread map[string]string // by topic, the id of the last commit since its state was read; nil = states are not read
 }
 
 // states reads the state of each topic, including what this pull has committed to it.
-func (p *pull) states(ctx context.Context, topics []string) ([]State, error) {
+func (sr *stateReader) states(ctx context.Context, topics []string) ([]State, error) {
 	if len(topics) == 0 { // the Source may have no Store
 		return nil, nil
 	}
-	return p.statesFrom(ctx, topics, p.source.Store.State)
+	return sr.statesFrom(ctx, topics, sr.source.Store.State)
 }
 
 // currentState also includes what earlier pulls have committed. It may cost a request to another relay.
-func (p *pull) currentState(ctx context.Context, topic string) (State, error) {
-	read := p.source.Store.State
-	if replica := p.source.optional.replica; replica != nil {
+func (sr *stateReader) currentState(ctx context.Context, topic string) (State, error) {
+	read := sr.source.Store.State
+	if replica := sr.source.optional.replica; replica != nil {
 		read = replica.CurrentState
 	}
-	states, err := p.statesFrom(ctx, []string{topic}, read)
+	states, err := sr.statesFrom(ctx, []string{topic}, read)
 	if err != nil {
 		return State{}, err
 	}
@@ -86,39 +74,39 @@ func (p *pull) currentState(ctx context.Context, topic string) (State, error) {
 }
 
 // currentStates asks each topic's owner, so it includes this pull's gaps too.
-func (p *pull) currentStates(ctx context.Context, topics []string) ([]State, error) {
-	replica := p.source.optional.replica
+func (sr *stateReader) currentStates(ctx context.Context, topics []string) ([]State, error) {
+	replica := sr.source.optional.replica
 	if replica == nil || len(topics) == 0 {
-		return p.states(ctx, topics)
+		return sr.states(ctx, topics)
 	}
-	return p.statesFrom(ctx, topics, func(ctx context.Context, topic, _ string) (State, error) {
+	return sr.statesFrom(ctx, topics, func(ctx context.Context, topic, _ string) (State, error) {
 		return replica.CurrentState(ctx, topic, "")
 	})
 }
 
-func (p *pull) statesFrom(ctx context.Context, topics []string, read func(context.Context, string, string) (State, error)) ([]State, error) {
+func (sr *stateReader) statesFrom(ctx context.Context, topics []string, read func(context.Context, string, string) (State, error)) ([]State, error) {
 	states, errs := make([]State, len(topics)), make([]error, len(topics))
 	concurrently(len(topics), func(i int) {
-		states[i], errs[i] = read(ctx, topics[i], p.unread[topics[i]])
+		states[i], errs[i] = read(ctx, topics[i], sr.unread[topics[i]])
 	})
 	for i, topic := range topics {
 		if errs[i] != nil {
-			p.health.Stalled(health.CommitFailed)
+			sr.scope.health.Stalled(health.CommitFailed)
 			return nil, fmt.Errorf("read the state of %s: %w", topic, errs[i])
 		}
-		delete(p.unread, topic)
+		delete(sr.unread, topic)
 	}
 	return states, nil
 }
 
 // noteUnread takes the id of a commit, which the topic's next state must include.
-func (p *pull) noteUnread(topic, id string) {
-	if p.unread != nil && (len(p.unread) < maxNamed || p.unread[topic] != "") {
-		p.unread[topic] = id
+func (sr *stateReader) noteUnread(topic, id string) {
+	if sr.unread != nil && (len(sr.unread) < maxNamed || sr.unread[topic] != "") {
+		sr.unread[topic] = id
 	}
 }
 
-func (p *pull) forgetUnread(topic string) { delete(p.unread, topic) }
+func (sr *stateReader) forgetUnread(topic string) { delete(sr.unread, topic) }
 
 // concurrently calls do with 0 to n-1, in a bounded number of goroutines.
 func concurrently(n int, do func(i int)) {

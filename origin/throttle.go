@@ -55,7 +55,7 @@ func (t *Throttle) Merge(waits map[string]time.Time) (extended bool) {
 func (p *pull) saveWait() {
 	if p.caller.extended {
 		p.caller.extended = false
-		p.save()
+		p.out.position.save()
 	}
 }
 
@@ -87,14 +87,14 @@ func (p *pull) await(ctx context.Context, wait time.Duration) error {
 			}
 		}
 		wait = maxRetryAfter
-		for range max(len(p.urls), 1) {
+		for range max(len(p.scope.urls), 1) {
 			if wait = min(wait, p.source.Throttle.left(p.url())); wait == 0 {
-				p.health.Use(p.nextURL)
+				p.scope.health.Use(p.nextURL)
 				return nil
 			}
-			p.nextURL = (p.nextURL + 1) % max(len(p.urls), 1)
+			p.nextURL = (p.nextURL + 1) % max(len(p.scope.urls), 1)
 		}
-		p.log.Log(ctx, p.level, "feed waits for Retry-After", "seconds", int(wait.Seconds()+.5))
+		p.scope.log.Log(ctx, p.scope.level, "feed waits for Retry-After", "seconds", int(wait.Seconds()+.5))
 		if p.source.Template != "" { // its topics must not all return at once
 			wait += rand.N(p.source.Retry)
 		}

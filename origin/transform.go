@@ -43,29 +43,6 @@ func (e *transformError) Error() string { return "transform: " + e.err.Error() }
 
 func (e *transformError) Unwrap() error { return e.err }
 
-// transformState is what a pull keeps for Source.Transform.
-type transformState struct {
-	interpreter Interpreter
-	ownCursor   bool // the program says where to resume, and the origin's ids do not
-	fetches     fetches
-	bases       bases
-	shared      map[string]bool // by topic, whether another feed wrote to it at the last snapshot
-}
-
-// setUpTransform prepares a new pull.
-func (p *pull) setUpTransform() {
-	s := p.source
-	p.bases.merging = s.mergesAll()
-	if s.Transform != nil {
-		p.bases.merging, _ = s.Transform.Uses()
-		p.ownCursor = !s.transport.Capabilities().Resume
-	}
-	p.bases.active = p.bases.merging
-	if p.unread == nil && (s.Transform != nil || s.Updates != "") {
-		p.unread = map[string]string{}
-	}
-}
-
 // maps reports whether events are made from messages, and so have none of the origin's ids.
 func (s *Source) maps() bool { return s.Mapper != nil || s.Transform != nil }
 
@@ -80,7 +57,7 @@ func (p *pull) noteRequest() {
 func (p *pull) beginTransform(ctx context.Context, resumed bool) {
 	s := p.source
 	if s.Transform != nil && (p.interpreter == nil || s.can.Poll == 0) {
-		p.interpreter = s.Transform.Start(p.topic)
+		p.interpreter = s.Transform.Start(p.scope.topic)
 	}
 	fetching, remembering := optionalsOf(p.interpreter)
 	if fetching != nil {
@@ -89,7 +66,7 @@ func (p *pull) beginTransform(ctx context.Context, resumed bool) {
 	if p.keys != nil {
 		p.keys.conn.memory = remembering
 	}
-	if !resumed && s.can.Poll == 0 && (p.begun || len(p.bases.tables) > 0 || s.mergesAll()) {
+	if !resumed && s.can.Poll == 0 && (p.out.position.begun || len(p.bases.tables) > 0 || s.mergesAll()) {
 		p.bases.gap("")
 	}
 }
@@ -120,7 +97,7 @@ func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Outpu
 	p.conn.message.isInterpreted = true
 	outputs, id := all[len(dst):], m.ID
 	if len(outputs) == 0 && p.source.can.Poll == 0 {
-		p.unmapped(p.conn.arrived, errNoOutput)
+		p.scope.unmapped(p.conn.arrived, errNoOutput)
 	}
 	for i := range outputs {
 		switch o := &outputs[i]; {
@@ -135,7 +112,7 @@ func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Outpu
 	}
 	// A reconnect or an end leaves the connection, so it waits for the message's other outputs.
 	leaves := func(o Output) bool {
-		return o.Kind == OutputReconnect || o.Event.Type == sse.TypeEnd && p.topic != ""
+		return o.Kind == OutputReconnect || o.Event.Type == sse.TypeEnd && p.scope.topic != ""
 	}
 	if i := slices.IndexFunc(outputs, leaves); i >= 0 {
 		last := outputs[i]

@@ -23,14 +23,14 @@ func (p *pull) vetMessage(ctx context.Context, outputs []Output) (_ []Output, fi
 		if o.Kind != OutputItem || o.Event.Control() {
 			continue
 		}
-		if p.vet(o) != OutputItem {
+		if p.scope.vet(o) != OutputItem {
 			return p.reject(outputs, o.Err), false, nil
 		}
 		e := &o.Event
 		if !merges || e.Key == "" {
 			continue
 		}
-		topic, next := p.address(e), draft{base: e.Data}
+		topic, next := p.scope.address(e), draft{base: e.Data}
 		if e.Remove {
 			next.base = nil
 		} else if o.isPatch() && topic != "" {
@@ -50,7 +50,7 @@ func (p *pull) vetMessage(ctx context.Context, outputs []Output) (_ []Output, fi
 			next = draft{before.base, e.Data}
 			if len(e.Type)+len(e.Key)+len(next.base)+len(next.patch) > p.source.MaxEvent {
 				merged := *o
-				if merged.Event.Data = mergepatch.Apply(next.base, next.patch); p.vet(&merged) != OutputItem {
+				if merged.Event.Data = mergepatch.Apply(next.base, next.patch); p.scope.vet(&merged) != OutputItem {
 					return p.reject(outputs, merged.Err), false, nil
 				}
 				next = draft{base: merged.Event.Data}

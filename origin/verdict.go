@@ -14,7 +14,7 @@ import (
 // judge is called when an attempt has ended, before health.Ended.
 func (p *pull) judge(err error) (_ health.Verdict, cause error) {
 	_, isReported := errors.AsType[*ProviderError](err)
-	return p.health.Judge(err, p.conn.hasOriginFailed || isReported)
+	return p.scope.health.Judge(err, p.conn.hasOriginFailed || isReported)
 }
 
 // reportVerdict takes the wait before the next attempt, and returns what is left of it. isSooner says that the Log
@@ -56,7 +56,7 @@ func (p *pull) reportBlame(ctx context.Context, err error) (wait time.Duration) 
 // throttledFor returns how long none of the URLs may be called.
 func (p *pull) throttledFor() time.Duration {
 	least := p.source.Throttle.left(p.url())
-	for _, url := range p.urls {
+	for _, url := range p.scope.urls {
 		least = min(least, p.source.Throttle.left(url))
 	}
 	return least

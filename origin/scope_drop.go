@@ -3,6 +3,7 @@ package origin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -55,28 +56,28 @@ func reasonOf(why error) dropReason {
 const explainEvery = time.Minute
 
 // drop counts something that does not become an event, and says why.
-func (p *pull) drop(reason dropReason, why error) {
-	p.count(reason, why)
+func (sc *scope) drop(reason dropReason, why error) {
+	sc.count(reason, why)
 	switch reason {
 	case droppedSkipped, droppedFailure: // the operator has asked for it; health logs it
 	case droppedUnmapped, droppedReserved, droppedUnwanted: // heartbeats, notices and late messages, as a rule
-		p.explain(slog.LevelInfo, "item dropped; further ones are only counted", reason, why, time.Hour)
+		sc.explain(slog.LevelInfo, "item dropped; further ones are only counted", reason, why, time.Hour)
 	default:
-		p.explain(slog.LevelWarn, "item dropped", reason, why, explainEvery)
+		sc.explain(slog.LevelWarn, "item dropped", reason, why, explainEvery)
 	}
 }
 
-func (p *pull) count(reason dropReason, why error) {
-	p.source.Metrics.dropped[reason].Inc()
-	if p.source.Dropped != nil {
-		p.source.Dropped(why)
+func (sc *scope) count(reason dropReason, why error) {
+	sc.source.Metrics.dropped[reason].Inc()
+	if sc.source.Dropped != nil {
+		sc.source.Dropped(why)
 	}
 }
 
 // explain logs a drop, unless the feed has logged one like it within the pause.
-func (p *pull) explain(level slog.Level, message string, reason dropReason, why error, pause time.Duration) {
-	if p.source.mayExplain(message, string(reason), pause) {
-		p.log.Log(context.Background(), level, message, "reason", string(reason), "error", p.source.Describe(why))
+func (sc *scope) explain(level slog.Level, message string, reason dropReason, why error, pause time.Duration) {
+	if sc.source.mayExplain(message, string(reason), pause) {
+		sc.log.Log(context.Background(), level, message, "reason", string(reason), "error", sc.source.Describe(why))
 	}
 }
 
@@ -92,22 +93,22 @@ func (s *Source) mayExplain(message, reason string, pause time.Duration) bool {
 
 // lose drops data, and reports a gap in e's topic, or in all if it names none.
 func (p *pull) lose(ctx context.Context, e *sse.Event, why error) error {
-	topic := p.address(e)
+	topic := p.scope.address(e)
 	if topic == "" && e.Topic != "" { // nobody can subscribe to it
-		p.drop(droppedAddress, why)
+		p.scope.drop(droppedAddress, why)
 		return nil
 	}
-	p.noteSkipped(why)
+	p.scope.noteSkipped(why)
 	if err := p.flush(ctx); err != nil { // the events before it
 		return err
 	}
-	return p.reportLoss(ctx, topic, p.holeHere(gapReasonOf(why)))
+	return p.reportLoss(ctx, topic, p.out.position.holeHere(gapReasonOf(why)))
 }
 
 // noteSkipped counts and logs data that is dropped.
-func (p *pull) noteSkipped(why error) {
-	p.count(reasonOf(why), why)
-	p.explain(slog.LevelWarn, "event skipped", reasonOf(why), why, explainEvery)
+func (sc *scope) noteSkipped(why error) {
+	sc.count(reasonOf(why), why)
+	sc.explain(slog.LevelWarn, "event skipped", reasonOf(why), why, explainEvery)
 }
 
 // gapReasonOf returns the reason of the gap for data that is dropped.
@@ -119,8 +120,29 @@ func gapReasonOf(why error) gapReason {
 }
 
 // unmapped is called for a stream's message of which nothing could be mapped.
-func (p *pull) unmapped(arrived time.Time, why error) {
-	if err := p.health.Unmapped(arrived, why); err != nil && p.source.mayWarn() {
-		p.log.Warn("feed stopped matching its mapping", "error", p.source.Describe(err))
+func (sc *scope) unmapped(arrived time.Time, why error) {
+	if err := sc.health.Unmapped(arrived, why); err != nil && sc.source.mayWarn() {
+		sc.log.Warn("feed stopped matching its mapping", "error", sc.source.Describe(err))
 	}
+}
+
+// maxKey is the limit of an event's key, in bytes. Publishers could not change or remove a longer one.
+const maxKey = 256
+
+// vet turns an item that exceeds a limit into a loss, and returns the output's kind.
+func (sc *scope) vet(o *Output) OutputKind {
+	e, s := &o.Event, sc.source
+	if o.Kind != OutputItem || e.Control() {
+		return o.Kind
+	}
+	data := e.Data
+	if e.RepairUTF8(); len(data) > 0 && &data[0] != &e.Data[0] && s.mayExplain("not UTF-8", "", explainEvery) {
+		sc.log.Warn("event changed: bytes that are not UTF-8 became U+FFFD")
+	}
+	if len(e.Key) > maxKey {
+		o.Kind, o.Err = OutputLost, limitError(fmt.Sprintf("a key has %d bytes, the limit is %d", len(e.Key), maxKey))
+	} else if size := len(e.Type) + len(e.Key) + len(e.Data); (s.maps() || o.Merge) && size > s.MaxEvent { // the transport bounds the others
+		o.Kind, o.Err = OutputLost, limitError(fmt.Sprintf("an item of %d bytes is larger than max_event (%d bytes)", size, s.MaxEvent))
+	}
+	return o.Kind
 }

@@ -61,29 +61,43 @@ func (s *Source) tail(ctx context.Context, topic string) []string {
 	return nil
 }
 
+// A position says how far a pull has got, in the origin's stream and in the log, and passes that on as a Bookmark.
+type position struct {
+	source *Source
+	scope  *scope
+	repair *repair
+
+	continuity *continuity.Machine
+	passedID   string // of the last message
+	newest     string // the id of the log's newest event when this pull last wrote to it
+	unproven   string // the cursor with which Run began, until the origin has proven a replay
+	begun      bool   // the feed has committed an event or a gap
+	inherited  bool   // an earlier pull has
+}
+
 // advance moves the cursor.
-func (p *pull) advance(cursor string) {
-	p.continuity.Advance(cursor)
-	p.save()
+func (pos *position) advance(cursor string) {
+	pos.continuity.Advance(cursor)
+	pos.save()
 }
 
 // save passes on the place of a Run, and its Bookmark.
-func (p *pull) save() {
-	if s := p.source; s.Template == "" && s.Moved != nil && !p.repair.holdsPlace() {
-		s.Moved(p.place())
+func (pos *position) save() {
+	if s := pos.source; s.Template == "" && s.Moved != nil && !pos.repair.holdsPlace() {
+		s.Moved(pos.place())
 	}
-	p.saveBookmark()
+	pos.saveBookmark()
 }
 
 // saveBookmark is for a change that leaves the Place as it is.
-func (p *pull) saveBookmark() {
-	s := p.source
+func (pos *position) saveBookmark() {
+	s := pos.source
 	switch {
-	case p.repair.holdsPlace():
+	case pos.repair.holdsPlace():
 	case s.Template != "" && s.TopicBookmarked != nil:
-		s.TopicBookmarked(p.topic, p.bookmark())
+		s.TopicBookmarked(pos.scope.topic, pos.bookmark())
 	case s.Template == "" && s.Bookmarked != nil:
-		b := p.bookmark()
+		b := pos.bookmark()
 		if last := s.lastEvent.Load(); last != 0 {
 			b.LastEvent = steady.Time(last)
 		}
@@ -91,13 +105,13 @@ func (p *pull) saveBookmark() {
 	}
 }
 
-func (p *pull) bookmark() Bookmark {
-	known := p.continuity.Bookmark()
-	place := Place{Cursor: known.Cursor, Begun: p.begun}
+func (pos *position) bookmark() Bookmark {
+	known := pos.continuity.Bookmark()
+	place := Place{Cursor: known.Cursor, Begun: pos.begun}
 	return Bookmark{Place: place, Connected: known.Connected, Numbering: known.Numbering.String()}
 }
 
-func (p *pull) place() Place { return Place{Cursor: p.continuity.Cursor(), Begun: p.begun} }
+func (pos *position) place() Place { return Place{Cursor: pos.continuity.Cursor(), Begun: pos.begun} }
 
 // silenceSince returns the time since a Bookmark's LastEvent, which another clock may have given.
 func silenceSince(lastEvent time.Time) time.Duration {
@@ -105,4 +119,26 @@ func silenceSince(lastEvent time.Time) time.Duration {
 		return 0
 	}
 	return max(time.Since(lastEvent), 0)
+}
+
+// resumeEarlier is called if an earlier pull brought events.
+func (pos *position) resumeEarlier() { pos.begun, pos.inherited = true, true }
+
+// holeHere returns a hole after the messages that are committed.
+func (pos *position) holeHere(reason gapReason) hole {
+	if pos.source.can.Checkpoints {
+		return hole{lastEventID: pos.passedID, reason: reason}
+	}
+	return hole{lastEventID: pos.continuity.Cursor(), reason: reason}
+}
+
+// checkProof tells the Log if the origin continues exactly where an earlier Run has stopped.
+func (pos *position) checkProof(ctx context.Context) {
+	if pos.unproven == "" || !pos.continuity.IsProven() {
+		return
+	}
+	if log := pos.source.optional.replays; log != nil && pos.unproven == pos.continuity.Cursor() {
+		log.Replays(ctx)
+	}
+	pos.unproven = ""
 }
