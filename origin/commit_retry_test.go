@@ -44,7 +44,7 @@ func TestEventOfAnotherKeyIsNoRepeat(t *testing.T) {
 
 // A whole value that follows a doubtful one in the same batch needs no gap.
 func TestLaterValueEndsADoubt(t *testing.T) {
-	p := pull{out: outbound{position: position{continuity: new(continuity.Machine)}}}
+	p := committer{conn: new(connState), position: &position{continuity: new(continuity.Machine)}}
 	for _, key := range []string{"a", "b"} {
 		p.add("t", sse.Event{Key: key, Data: []byte("part")})
 		p.batch.doubt("t", key)

@@ -13,26 +13,6 @@ type EventTime interface {
 	Read(data []byte) (time.Time, error)
 }
 
-// noteTime is called for each item of the origin that joins the batch, with the data that it came with.
-func (p *pull) noteTime(data []byte) {
-	times := p.source.EventTime
-	if times == nil || p.conn.message.isEcho {
-		return
-	}
-	if times.InMessage() {
-		data, p.conn.message.untimed = p.conn.message.untimed, nil
-	}
-	if data == nil {
-		return
-	}
-	at, err := times.Read(data)
-	if err == nil {
-		p.batch.newest = later(p.batch.newest, at)
-	} else if p.source.mayExplain("untimed", "", time.Hour) {
-		p.scope.log.Info("item has no event_time", "error", p.source.Describe(err))
-	}
-}
-
 // eventDelayWindow is for how many seconds the delay of an item counts.
 const eventDelayWindow = 10
 

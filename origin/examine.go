@@ -75,7 +75,7 @@ func (s *Source) TrySnapshot(ctx context.Context, url int) (items []sse.Event, h
 	p.caller.url, p.conn.url = s.URLs[url], s.URLs[url]
 	var result response
 	for range 2 { // a reused login may have expired
-		request, err := p.snapshotRequest(ctx)
+		request, err := p.out.repairer.snapshotRequest(ctx)
 		if err != nil {
 			return nil, nil, 0, err
 		}

@@ -75,7 +75,7 @@ func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
-	if err := p.flush(ctx); err != nil { // earlier messages need not wait
+	if err := p.out.commits.flush(ctx); err != nil { // earlier messages need not wait
 		f.failure, f.interrupted = err, true
 		return nil, err
 	}
@@ -233,7 +233,7 @@ func (p *pull) abandon(dst, cursors []Output, m *sse.Event) []Output {
 	cursors = slices.Clone(cursors) // they share dst's array
 	p.ownCursor = p.ownCursor || len(cursors) > 0
 	if !f.interrupted && (m.ID != "" || len(cursors) > 0) {
-		f.abandoned = p.repeats.digest("", m)
+		f.abandoned = p.out.dedup.repeats.digest("", m)
 	}
 	return append(append(dst, lost("", &transformError{f.failure})), cursors...)
 }
@@ -245,7 +245,7 @@ func (p *pull) isAbandoned(m *sse.Event) bool {
 	if f.abandoned == 0 || p.conn.resumedFrom == "" || p.source.can.Poll > 0 {
 		return false
 	}
-	return p.repeats.digest("", m) == f.abandoned
+	return p.out.dedup.repeats.digest("", m) == f.abandoned
 }
 
 // applyFailedFetch reports the loss of a message, and moves the cursor past it. It returns why the

@@ -43,10 +43,10 @@ func (p *pull) startSavingSilence(ctx context.Context) (stop func()) {
 	if keeper == nil || step == 0 {
 		return func() {}
 	}
-	p.saver = &silenceSaver{repeated: make(chan struct{}, 1)}
+	p.out.commits.saver = &silenceSaver{repeated: make(chan struct{}, 1)}
 	silence := func() time.Duration {
 		passed := p.scope.health.Silence()
-		if newsAt := p.saver.newsAt.Load(); newsAt != 0 {
+		if newsAt := p.out.commits.saver.newsAt.Load(); newsAt != 0 {
 			passed = min(passed, time.Duration(steady.Now()-newsAt))
 		}
 		if passed < step {
@@ -66,7 +66,7 @@ func (p *pull) startSavingSilence(ctx context.Context) (stop func()) {
 			select {
 			case <-saving.Done():
 				return
-			case <-p.saver.repeated:
+			case <-p.out.commits.saver.repeated:
 			case <-time.After(max(untilNextStep, time.Second)):
 			}
 			keeper.SaveSilence(saving, p.scope.topic, upToTimeout)

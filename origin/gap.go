@@ -89,31 +89,6 @@ func (gw *gapWriter) endBacklog() {
 	}
 }
 
-// caughtUp counts time in which the origin had nothing to send.
-func (p *pull) caughtUp(ctx context.Context, waited time.Duration) error {
-	if !p.out.gaps.countPause(waited) {
-		return nil
-	}
-	if err := p.flush(ctx); err != nil { // what came before belongs to the backlog
-		return err
-	}
-	p.out.gaps.endBacklog()
-	return nil
-}
-
-// reportLoss reports missing events in one topic, or if that is "", in all topics of the feed. If the
-// reason may be resendable, call reportResendable instead.
-func (p *pull) reportLoss(ctx context.Context, topic string, h hole) error {
-	isRepaired, err := p.repairLoss(ctx, topic, h)
-	if !isRepaired {
-		err = p.out.gaps.reportUnrepaired(ctx, topic, h)
-	}
-	if err == nil && p.source.can.Poll == 0 && !p.source.expectsResent(h.reason) {
-		p.resent = resent{hasContinued: true}
-	}
-	return err
-}
-
 func (gw *gapWriter) reportUnrepaired(ctx context.Context, topic string, h hole) error {
 	dueAt := gw.losses.repeats.lastGap.Add(gapInterval)
 	if err := gw.gap(ctx, topic, h); err != nil {

@@ -229,7 +229,7 @@ func (p *pull) endKeys() {
 	if k == nil {
 		return
 	}
-	p.discard() // what a failed connection has left
+	p.out.commits.discard() // what a failed connection has left
 	if p.source.can.Poll == 0 && !k.conn.hasAsked {
 		p.caller.session.Unused()
 	}

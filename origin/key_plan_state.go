@@ -35,7 +35,7 @@ func (p *pull) repairState(ctx context.Context) (err error) {
 	}
 	for _, key := range repairs.Remove {
 		e := values[key]
-		p.add(p.scope.topic, removal(sse.Event{Type: e.Type, Key: key, Data: e.Data}))
+		p.out.commits.add(p.scope.topic, removal(sse.Event{Type: e.Type, Key: key, Data: e.Data}))
 		p.allowRestating(p.scope.topic) // the other keys may fit now
 	}
 	if repairs.Completes && len(repairs.Repeat) == 0 {
@@ -43,12 +43,12 @@ func (p *pull) repairState(ctx context.Context) (err error) {
 	}
 	for _, key := range repairs.Repeat {
 		e := values[key]
-		p.add(p.scope.topic, sse.Event{Type: e.Type, Key: key, Data: e.Data})
+		p.out.commits.add(p.scope.topic, sse.Event{Type: e.Type, Key: key, Data: e.Data})
 	}
 	if repairs.Completes && len(repairs.Repeat) > 0 {
-		p.batch.restate(p.scope.topic, Restatement{Keys: len(repairs.Repeat)})
+		p.out.commits.batch.restate(p.scope.topic, Restatement{Keys: len(repairs.Repeat)})
 	}
-	err = p.flushRefreshes(ctx)
+	err = p.out.commits.flushRefreshes(ctx)
 	if err == nil {
 		k.Repaired()
 		k.hasCompared = true

@@ -153,7 +153,7 @@ func (p *pull) baseOf(ctx context.Context, topic, key string) (value base, found
 	if found || t.loaded || t.gapped && p.source.mergesAll() {
 		return value, found, nil
 	}
-	if err := p.flush(ctx); err != nil {
+	if err := p.out.commits.flush(ctx); err != nil {
 		return value, false, err
 	}
 	state, err := p.out.store.currentState(ctx, topic)
@@ -188,7 +188,7 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 	if b.active = b.active || b.merging || bare; e.Key != "" && (b.merging || p.conn.anonymous) {
 		// A replayed patch yields other bytes than the first time, and is published. If the events after
 		// it were dropped as repeats, the key would end on that intermediate value.
-		p.repeats.add(p.scope.address(e), e) // only for recognize
+		p.out.dedup.repeats.add(p.scope.address(e), e) // only for recognize
 		e.ID = ""
 	}
 	if !b.active || e.Key == "" {
@@ -216,7 +216,7 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 		e.Data = old.Data
 	case !isPatch:
 	case verdict == mergepatch.Outdated, verdict == mergepatch.Lost, verdict == mergepatch.Doubtful && !firstIsWhole:
-		if err := p.noteWithheld(ctx, topic, e); err != nil {
+		if err := p.out.repairer.noteWithheld(ctx, topic, e); err != nil {
 			return err
 		}
 		p.withhold(t, old, e)
@@ -253,7 +253,7 @@ func (p *pull) applyItem(ctx context.Context, o *Output) error {
 	}
 	if isBare { // its base stays, as the key's last whole value
 		err := p.route(ctx, e, original)
-		p.batch.doubt(p.scope.address(e), e.Key)
+		p.out.commits.batch.doubt(p.scope.address(e), e.Key)
 		return err
 	}
 	if err := p.resolve(ctx, o); err != nil {
@@ -268,7 +268,7 @@ func (p *pull) applyItem(ctx context.Context, o *Output) error {
 // applyLoss reports a loss, and keeps later patches from building on it.
 func (p *pull) applyLoss(ctx context.Context, o *Output) error {
 	e, topic := &o.Event, p.scope.address(&o.Event)
-	err := p.lose(ctx, e, o.Err)
+	err := p.out.commits.lose(ctx, e, o.Err)
 	switch {
 	case topic == "" && e.Topic != "", p.source.mergesAll() && len(e.Key) > maxKey: // no key's value is affected
 	case !p.source.mergesAll():

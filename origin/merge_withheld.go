@@ -117,15 +117,15 @@ func (p *pull) publishWithheld(ctx context.Context) error {
 		for _, key := range slices.Sorted(maps.Keys(t.withheld.due)) {
 			value := t.withheld.byKey[key]
 			value.published = time.Now()
-			p.add(topic, value.event)
-			p.batch.doubt(topic, key)
+			p.out.commits.add(topic, value.event)
+			p.out.commits.batch.doubt(topic, key)
 			b.set(t, key, base{Data: value.event.Data, Outdated: true, KeyOnly: true})
 		}
 		clear(t.withheld.due)
 	}
 	clear(b.touched)
 	if p.source.can.Poll > 0 { // the next response is compared with the state
-		return p.flush(ctx)
+		return p.out.commits.flush(ctx)
 	}
 	return nil
 }

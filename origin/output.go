@@ -68,7 +68,7 @@ func (p *pull) receive(ctx context.Context, m *sse.Event) error {
 		}
 		outputs, fits = vetted, isWhole
 	}
-	p.noteResentSnapshot(ctx, outputs)
+	p.out.commits.noteResentSnapshot(ctx, outputs)
 	if err := p.apply(ctx, outputs); err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (p *pull) apply(ctx context.Context, outputs []Output) error {
 	}
 	p.conn.message.hasSnapshot = snapshots > 0
 	if p.conn.message.hasSnapshot {
-		defer p.noteSnapshots(outputs) // after any gap among them
+		defer p.out.repairer.noteSnapshots(outputs) // after any gap among them
 	}
 	if snapshots > 0 && p.source.hasWholeValues(outputs) {
 		return p.applyKeyedSnapshot(ctx, outputs)
@@ -131,9 +131,9 @@ func (p *pull) applyOne(ctx context.Context, o *Output) error {
 		return p.applyItem(ctx, o)
 	case OutputCursor:
 		// Commit up to the first cursor at once. From then on, a failed commit can be asked for again.
-		p.follow(o.Text)
+		p.out.commits.follow(o.Text)
 		if p.out.position.continuity.Cursor() == "" {
-			return p.flush(ctx)
+			return p.out.commits.flush(ctx)
 		}
 	case OutputGap:
 		return p.applyItem(ctx, &Output{Event: sse.Event{Type: sse.TypeGap, Topic: o.Event.Topic}})
@@ -143,7 +143,7 @@ func (p *pull) applyOne(ctx context.Context, o *Output) error {
 		p.scope.drop(reasonOf(o.Err), o.Err)
 	case OutputFail:
 		p.scope.drop(droppedFailure, o.Err)
-		if err := p.flush(ctx); err != nil { // earlier events must not end the suspicion
+		if err := p.out.commits.flush(ctx); err != nil { // earlier events must not end the suspicion
 			return err
 		}
 		if p.caller.session.Reported() || p.conn.reader.isWaiting {
@@ -155,7 +155,7 @@ func (p *pull) applyOne(ctx context.Context, o *Output) error {
 	case OutputSend:
 		return p.conn.send(ctx, o.Text)
 	case OutputReconnect:
-		if err := p.flush(ctx); err != nil {
+		if err := p.out.commits.flush(ctx); err != nil {
 			return err
 		}
 		return errReconnect

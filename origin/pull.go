@@ -34,19 +34,6 @@ type pull struct {
 	pause   pause              // after the last failure
 	attempt continuity.Attempt // the last one
 
-	own ownKeys
-
-	repeats        *repeats
-	overlap        overlap
-	lastID         string // of the newest event that had one, a repeat or not
-	partial        string // if a commit failed for some topics: the last id of its events. Repeats can come until then
-	sample         sample // of this connection
-	previousSample sample // of the last one with events
-
-	saver  *silenceSaver // nil = nobody keeps the pull's silence
-	batch  batch         // events that are not committed yet
-	resent resent
-
 	shared map[string]bool // by topic, whether another feed wrote to it at the last snapshot
 
 	journal Journal // nil = none
@@ -69,15 +56,14 @@ type pull struct {
 // newPull returns a pull whose first attempt follows a pause. silence has passed of its EventTimeout.
 func (s *Source) newPull(topic string, urls []string, from *continuity.Machine, after pause, silence time.Duration) *pull {
 	p := &pull{
-		source:  s,
-		caller:  &caller{source: s, topic: topic, session: s.newSession()},
-		keys:    s.newPlannedKeys(),
-		repair:  s.newRepair(),
-		pause:   after,
-		scope:   scope{source: s, topic: topic, urls: urls, log: s.Logger.With("feed", s.Name), level: slog.LevelInfo, lag: new(lag)},
-		repeats: newRepeats(),
-		owed:    Removals{},
-		polls:   polls{restated: map[string]time.Time{}},
+		source: s,
+		caller: &caller{source: s, topic: topic, session: s.newSession()},
+		keys:   s.newPlannedKeys(),
+		repair: s.newRepair(),
+		pause:  after,
+		scope:  scope{source: s, topic: topic, urls: urls, log: s.Logger.With("feed", s.Name), level: slog.LevelInfo, lag: new(lag)},
+		owed:   Removals{},
+		polls:  polls{restated: map[string]time.Time{}},
 	}
 	p.wireOutbound(from)
 	if s.Template != "" {
@@ -240,7 +226,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		return err
 	}
 	p.scope.lag.connecting()
-	if err := p.startRepair(ctx); err != nil {
+	if err := p.out.repairer.startRepair(ctx); err != nil {
 		return err
 	}
 	metrics := p.source.Metrics
@@ -288,7 +274,7 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	if p.conn.reader.isWaiting {
 		p.scope.health.Stalled(health.LoginFailed)
 	}
-	p.scope.health.Progressed(p.progressOf(resume, err))
+	p.scope.health.Progressed(p.out.dedup.progressOf(resume, err))
 	if stream, ok := r.(*sseReader); ok {
 		if base, ok := stream.retry(); ok {
 			p.scope.health.SetRetry(base)

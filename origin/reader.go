@@ -68,8 +68,8 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 		if err != nil {
 			return err
 		}
-		gathered, bytes, hasEvents := time.Now(), p.batch.bytes, p.batch.events > 0
-		if err := p.flush(ctx); err != nil {
+		gathered, bytes, hasEvents := time.Now(), p.out.commits.batch.bytes, p.out.commits.batch.events > 0
+		if err := p.out.commits.flush(ctx); err != nil {
 			return err
 		}
 		p.conn.queue.Done()
@@ -77,13 +77,13 @@ func (p *pull) read(ctx, connection context.Context, opening *opening, isReplayi
 			replayBegan = cmp.Or(replayBegan, began)
 			limit.follow(bytes, time.Since(gathered))
 		}
-		if _, err := p.republishResent(ctx); err != nil {
+		if _, err := p.out.commits.republishResent(ctx); err != nil {
 			return err
 		}
 
 		// A gap alone says nothing of what follows it.
 		if p.conn.reader.backlog != nil && !p.conn.reader.isBehind && p.out.gaps.losses.open.len() > 0 {
-			if err := p.caughtUp(ctx, backlogPause); err != nil {
+			if err := p.out.commits.caughtUp(ctx, backlogPause); err != nil {
 				return err
 			}
 		}
@@ -113,7 +113,7 @@ func (p *pull) gather(ctx context.Context, limit *batchLimit, until time.Time) (
 			return isHeard, err
 		}
 		isHeard = isHeard || r.received > 0
-		isFull := limit.isReached(&p.batch) || time.Now().After(until)
+		isFull := limit.isReached(&p.out.commits.batch) || time.Now().After(until)
 		if isFull || p.repair.holdsPlace() && p.bases.merging { // patches wait for the response's values
 			break
 		}
@@ -124,7 +124,7 @@ func (p *pull) gather(ctx context.Context, limit *batchLimit, until time.Time) (
 // receiveRead takes the messages of one read to the batch.
 func (p *pull) receiveRead(ctx context.Context, r *read) error {
 	if !p.conn.reader.isBehind {
-		if err := p.caughtUp(ctx, r.waited); err != nil {
+		if err := p.out.commits.caughtUp(ctx, r.waited); err != nil {
 			return err
 		}
 	}
@@ -152,7 +152,7 @@ func (p *pull) beginRound(r *read, beginsBatch bool) {
 		p.out.gaps.losses.round++
 	}
 	if !p.out.position.continuity.IsBehind() {
-		p.overlap.stored = nil
+		p.out.dedup.overlap.stored = nil
 	}
 	p.conn.waited += r.waited
 	if len(r.messages) > 0 {
@@ -167,7 +167,7 @@ func (p *pull) awaitRead(ctx, connection context.Context) {
 	switch {
 	case p.keys != nil:
 		p.awaitReadWithKeys(ctx, connection)
-	case p.repair.isPending(), p.resent.isPending():
+	case p.repair.isPending(), p.out.commits.resent.isPending():
 		p.awaitReadAndFollowUp(ctx, connection)
 	case p.out.gaps.owesGaps():
 		p.awaitReadInCall(ctx, connection)
@@ -196,7 +196,7 @@ func (p *pull) awaitReadAndFollowUp(ctx, connection context.Context) {
 	defer func() { <-done }()
 	for {
 		repairAt, repairErr := p.followRepair(ctx)
-		resentAt, resentErr := p.republishResent(ctx)
+		resentAt, resentErr := p.out.commits.republishResent(ctx)
 		if err := cmp.Or(repairErr, resentErr); err != nil {
 			p.conn.disconnect(err)
 			return
@@ -210,7 +210,7 @@ func (p *pull) awaitReadAndFollowUp(ctx, connection context.Context) {
 			return
 		case <-due:
 		case result := <-p.repair.running():
-			p.takeResult(result)
+			p.out.repairer.takeResult(result)
 		}
 	}
 }

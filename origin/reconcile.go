@@ -47,7 +47,7 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScop
 		if topic := p.scope.address(&e); topic != "" {
 			items[topic] = append(items[topic], e)
 			if !e.Remove { // a removal counts once it is committed
-				p.claim(topic, &e)
+				p.out.ownership.claim(topic, &e)
 			}
 		} else {
 			p.scope.drop(droppedAddress, foreignTopic(e.Topic))
@@ -62,7 +62,7 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScop
 		mayShare := p.source.SharedKeys || p.keys != nil
 		scope.shared = mayShare && scope.isWhole(topic) && p.scope.shares(ctx, topic)
 		if scope.shared {
-			gapped, err := p.markUnknown(ctx, topic, states[i])
+			gapped, err := p.out.ownership.markUnknown(ctx, topic, states[i])
 			if err != nil {
 				return err
 			}
@@ -122,8 +122,8 @@ func (s State) withoutOutdated(items []sse.Event) State {
 // reconcileDocument publishes an unmapped response as a snapshot, if it has changed.
 func (p *pull) reconcileDocument(topic string, document sse.Event, state State) {
 	if !sameValue(state.values()[""], document) {
-		p.addPolled(topic, document)
-		p.batch.restate(topic, Restatement{Snapshot: true})
+		p.out.commits.addPolled(topic, document)
+		p.out.commits.batch.restate(topic, Restatement{Snapshot: true})
 	}
 }
 
@@ -132,7 +132,7 @@ func (p *pull) reconcileList(topic string, items []sse.Event, state State) {
 	seen := p.polledBefore(topic, len(items), state)
 	for _, e := range items {
 		if !seen[string(wireForm(e))] {
-			p.addPolled(topic, e)
+			p.out.commits.addPolled(topic, e)
 		}
 	}
 }
@@ -176,7 +176,7 @@ func (p *pull) reconcileKeys(topic string, items []sse.Event, state State, scope
 	for key, e := range held {
 		_, listed := last[key]
 		_, own := previous[key]
-		own = own || p.own.has(topic, key)
+		own = own || p.out.ownership.own.has(topic, key)
 		isForeign := !own && (scope.shared || !p.source.produces(topic, e))
 		if p.keys != nil { // a response says nothing about the keys that its request lacked
 			isForeign = !p.keys.Expects(key)
@@ -195,14 +195,14 @@ func (p *pull) reconcileKeys(topic string, items []sse.Event, state State, scope
 		Key: func(e sse.Event) string { return e.Key }, Unchanged: sameValue, Removal: removal,
 	}.Events()
 	for _, e := range changes {
-		p.addPolled(topic, e)
+		p.out.commits.addPolled(topic, e)
 	}
 	if state.Partial && len(last) == 0 && !shared {
 		p.restateEmpty(topic, state)
 	} else if restate {
 		p.polls.restated[topic] = time.Now()
 		if !shared { // otherwise the lost keys may be another publisher's
-			p.batch.restate(topic, Restatement{Keys: len(last)})
+			p.out.commits.batch.restate(topic, Restatement{Keys: len(last)})
 		}
 	}
 }
@@ -210,7 +210,7 @@ func (p *pull) reconcileKeys(topic string, items []sse.Event, state State, scope
 // restateEmpty marks a state without keys as complete. The mark needs an event, so if no key has
 // just vanished, one from the log is removed again.
 func (p *pull) restateEmpty(topic string, state State) {
-	if !p.batch.has(topic) {
+	if !p.out.commits.batch.has(topic) {
 		var newest sse.Event
 		for e := range state.Log {
 			if e.Key != "" {
@@ -218,10 +218,10 @@ func (p *pull) restateEmpty(topic string, state State) {
 			}
 		}
 		if newest.Key != "" && p.source.produces(topic, newest) {
-			p.add(topic, removal(newest))
+			p.out.commits.add(topic, removal(newest))
 		}
 	}
-	p.batch.restate(topic, Restatement{Empty: true})
+	p.out.commits.batch.restate(topic, Restatement{Empty: true})
 }
 
 // produces reports whether the feed could have published an event. A Transform could have published any.

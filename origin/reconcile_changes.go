@@ -103,9 +103,9 @@ func (p *pull) reconcileChanges(topic string, items []sse.Event, state State, sc
 		before, wasListed := lastListed[hashKey(e.Key)]
 		hasExpired := wasListed && !known && e.Key != "" && !e.Remove
 		if hasExpired && sameValue(before, e) {
-			p.addRevived(topic, e)
+			p.out.commits.addRevived(topic, e)
 		} else {
-			p.addPolled(topic, e)
+			p.out.commits.addPolled(topic, e)
 		}
 		state.Events = append(state.Events, e)
 	}

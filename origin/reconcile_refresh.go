@@ -42,13 +42,6 @@ func (p *pull) lastListed(topic string, previous map[uint64]sse.Event, state Sta
 	return listed
 }
 
-// addRevived adds an unchanged item whose key has expired for lack of polls. Like a refresh, it is no news.
-func (p *pull) addRevived(topic string, e sse.Event) {
-	hadNews := p.batch.hasNews
-	p.add(topic, e)
-	p.batch.hasNews = hadNews
-}
-
 // flushWithRefreshes commits a poll's changes, and then those of its other items that are due.
 func (p *pull) flushWithRefreshes(ctx context.Context, items map[string][]sse.Event) error {
 	due := map[string][]sse.Event{}
@@ -57,14 +50,14 @@ func (p *pull) flushWithRefreshes(ctx context.Context, items map[string][]sse.Ev
 			due[topic] = p.dueForRefresh(topic, listed)
 		}
 	}
-	err := p.flush(ctx)
+	err := p.out.commits.flush(ctx)
 	if err == nil {
 		for topic, events := range due {
 			for _, e := range events {
-				p.add(topic, e)
+				p.out.commits.add(topic, e)
 			}
 		}
-		err = p.flushRefreshes(ctx)
+		err = p.out.commits.flushRefreshes(ctx)
 	}
 	if err != nil {
 		p.polls.rounds = nil
@@ -87,8 +80,8 @@ func (p *pull) dueForRefresh(topic string, items []sse.Event) (due []sse.Event) 
 		p.polls.rounds = map[string]refreshRound{}
 	}
 	p.polls.rounds[topic] = round
-	if p.batch.has(topic) {
-		for _, e := range p.batch.groups[p.batch.index[topic]].events {
+	if p.out.commits.batch.has(topic) {
+		for _, e := range p.out.commits.batch.groups[p.out.commits.batch.index[topic]].events {
 			round.keys[e.Key] = true
 		}
 	}

@@ -17,7 +17,7 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 	r.response, r.isApplying = nil, true
 	defer func() {
 		r.isApplying = false
-		p.discard()
+		p.out.commits.discard()
 		p.forgetPolls()
 		if err != nil {
 			r.requests.want(r.lostAt)
@@ -41,18 +41,18 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 			return err
 		}
 		isWhole = isWhole && isComplete
-		if states[i].Partial && isComplete && len(items[topic]) == 0 && !p.batch.has(topic) && !p.scope.shares(ctx, topic) {
+		if states[i].Partial && isComplete && len(items[topic]) == 0 && !p.out.commits.batch.has(topic) && !p.scope.shares(ctx, topic) {
 			emptied = append(emptied, topic)
 		}
 	}
-	if err := p.flushRefreshes(ctx); err != nil {
+	if err := p.out.commits.flushRefreshes(ctx); err != nil {
 		return err
 	}
 	if err := p.out.gaps.gapIn(ctx, emptied, hole{effect: completes}); err != nil {
 		return err
 	}
 	if r.lost.isAll && !response.isTruncated { // no topic that begins from now on lacks a value
-		if err := p.caughtUp(ctx, backlogPause); err != nil {
+		if err := p.out.commits.caughtUp(ctx, backlogPause); err != nil {
 			return err
 		}
 	}
@@ -60,14 +60,14 @@ func (p *pull) applyResponse(ctx context.Context) (err error) {
 		o := &losses[i]
 		if _, isMarked := lacking[p.scope.address(&o.Event)]; isMarked {
 			p.scope.noteSkipped(o.Err)
-		} else if err := p.lose(ctx, &o.Event, o.Err); err != nil {
+		} else if err := p.out.commits.lose(ctx, &o.Event, o.Err); err != nil {
 			return err
 		}
 	}
 	if err := p.publishWithheld(ctx); err != nil {
 		return err
 	}
-	if err := p.flushRefreshes(ctx); err != nil {
+	if err := p.out.commits.flushRefreshes(ctx); err != nil {
 		return err
 	}
 	p.explainResponse(response, losses, isWhole)
@@ -126,7 +126,7 @@ func (p *pull) explainResponse(response *response, losses []Output, isWhole bool
 		why = losses[0].Err
 	case response.isTruncated:
 		why = errTruncated
-		p.explainTruncated(isWhole)
+		p.out.repairer.explainTruncated(isWhole)
 	}
 	p.source.recordRepair(why)
 }
@@ -185,13 +185,13 @@ func (p *pull) itemsByTopic(ctx context.Context, outputs []Output) (items map[st
 // It is also false if a truncated response leaves a mark.
 func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State, isLossy, isTruncated bool) (isComplete bool, err error) {
 	streamed, isShared := p.repair.streamed.of(topic), p.scope.shares(ctx, topic)
-	list, state, withheld := streamed.prevail(items, state, func(e sse.Event) bool { return isShared && p.isForeign(topic, e) })
+	list, state, withheld := streamed.prevail(items, state, func(e sse.Event) bool { return isShared && p.out.ownership.isForeign(topic, e) })
 	for i := range list {
-		p.claim(topic, &list[i])
+		p.out.ownership.claim(topic, &list[i])
 	}
 	scope := pollScope{shared: p.source.SharedKeys && isShared}
 	if scope.shared {
-		gapped, err := p.markUnknown(ctx, topic, state)
+		gapped, err := p.out.ownership.markUnknown(ctx, topic, state)
 		if err != nil {
 			return false, err
 		}
@@ -204,7 +204,7 @@ func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Even
 	isComplete = !state.Partial || len(withheld) == 0 && (absent == 0 || mayHaveExpired)
 	var staysMarked bool
 	if isTruncated {
-		state, staysMarked = p.spareOmitted(ctx, topic, list, state)
+		state, staysMarked = p.out.repairer.spareOmitted(ctx, topic, list, state)
 	}
 	isComplete = isComplete && !isLossy && !staysMarked
 	awaitsSnapshot := p.source.passesChanges() && state.Outdated > 0 // restating would only repeat increments

@@ -86,17 +86,17 @@ func (r *repair) stop() {
 }
 
 // awaitResponse reports whether there is a response that counts within repairWait. It does not wait in vain.
-func (p *pull) awaitResponse(ctx context.Context) bool {
-	r := p.repair
+func (rp *repairer) awaitResponse(ctx context.Context) bool {
+	r := rp.repair
 	until := time.Now().Add(repairWait)
 	for r.response == nil {
-		wakeAt := p.requestIfDue(ctx)
+		wakeAt := rp.requestIfDue(ctx)
 		if r.results == nil && (wakeAt.IsZero() || wakeAt.After(until)) || !time.Now().Before(until) {
 			return false
 		}
 		select {
 		case result := <-r.results:
-			p.takeResult(result)
+			rp.takeResult(result)
 		case <-time.After(time.Until(cmp.Or(wakeAt, until))):
 		case <-ctx.Done():
 			return false
@@ -107,13 +107,13 @@ func (p *pull) awaitResponse(ctx context.Context) bool {
 
 // requestIfDue begins a request. If one is wanted later, it returns when. A WebSocket's stream is open only
 // after its last step.
-func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
-	r, s := p.repair, p.source
-	if r.dueAt.IsZero() || r.results != nil || r.response != nil || p.conn.reader.hasSteps {
+func (rp *repairer) requestIfDue(ctx context.Context) (dueAt time.Time) {
+	r, s := rp.repair, rp.source
+	if r.dueAt.IsZero() || r.results != nil || r.response != nil || rp.conn.reader.hasSteps {
 		return time.Time{}
 	}
 	now := time.Now()
-	dueAt = later(later(r.dueAt, r.heldUntil), now.Add(s.Throttle.left(p.caller.url)))
+	dueAt = later(later(r.dueAt, r.heldUntil), now.Add(s.Throttle.left(rp.caller.url)))
 	if r.stage == rechecking {
 		dueAt = later(dueAt, r.rechecksHeldUntil)
 	}
@@ -131,7 +131,7 @@ func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
 	}
 
 	// The login belongs to this goroutine.
-	request, err := p.snapshotRequest(ctx)
+	request, err := rp.snapshotRequest(ctx)
 	if err != nil {
 		results <- response{err: err}
 		return time.Time{}
@@ -147,12 +147,12 @@ func (p *pull) requestIfDue(ctx context.Context) (dueAt time.Time) {
 }
 
 // snapshotRequest returns the request for the SnapshotURL. It may have to log in.
-func (p *pull) snapshotRequest(ctx context.Context) (Request, error) {
-	target, own, err := p.source.fetchTarget(p.conn.url, p.scope.urls, p.source.SnapshotURL)
+func (rp *repairer) snapshotRequest(ctx context.Context) (Request, error) {
+	target, own, err := rp.source.fetchTarget(rp.conn.url, rp.scope.urls, rp.source.SnapshotURL)
 	if err != nil {
 		return Request{}, err
 	}
-	request, err := p.caller.fetchRequest(ctx, target, own)
+	request, err := rp.caller.fetchRequest(ctx, target, own)
 	if err != nil {
 		return Request{}, err
 	}
@@ -164,8 +164,8 @@ func (p *pull) snapshotRequest(ctx context.Context) (Request, error) {
 }
 
 // takeResult ends the request that runs.
-func (p *pull) takeResult(result response) {
-	r := p.repair
+func (rp *repairer) takeResult(result response) {
+	r := rp.repair
 	r.cancel()
 	r.results = nil
 	var asked interface{ RetryAfter() time.Duration }
@@ -176,7 +176,7 @@ func (p *pull) takeResult(result response) {
 		result.err = errOldResponse
 	}
 	if result.err == nil {
-		result.err = r.last.check(&result, p.scope.topic)
+		result.err = r.last.check(&result, rp.scope.topic)
 	}
 	switch {
 	case r.beganAt.Before(r.lostAt): // want has planned the next
@@ -186,11 +186,11 @@ func (p *pull) takeResult(result response) {
 		r.failures, r.dueAt = 1, time.Now()
 	case r.isAtEarlyRecheck() && isClientError(result.err):
 		r.skipEarlyRecheck()
-		p.noteFailedRequest(result.err)
+		rp.noteFailedRequest(result.err)
 	default:
 		r.dueAt = r.beganAt.Add(min(requestInterval<<min(r.failures, 8), maxRequestInterval))
 		r.failures++
-		p.noteFailedRequest(result.err)
+		rp.noteFailedRequest(result.err)
 	}
 }
 
@@ -211,9 +211,9 @@ func isClientError(err error) bool {
 	return ok && status.Status/100 == 4
 }
 
-func (p *pull) noteFailedRequest(err error) {
-	s := p.source
-	if p.repair.stage != rechecking {
+func (rp *repairer) noteFailedRequest(err error) {
+	s := rp.source
+	if rp.repair.stage != rechecking {
 		s.recordRepair(err)
 	}
 	err = &sideError{"snapshot_url", err}
@@ -221,7 +221,7 @@ func (p *pull) noteFailedRequest(err error) {
 		s.Dropped(err)
 	}
 	if s.mayExplain("snapshot failed", "", explainEvery) {
-		p.scope.log.Warn("snapshot not loaded", "error", s.Describe(err))
+		rp.scope.log.Warn("snapshot not loaded", "error", s.Describe(err))
 	}
 }
 

@@ -1,10 +1,8 @@
 package origin
 
 import (
-	"cmp"
 	"hash/maphash"
 	"math"
-	"time"
 
 	"freshet/origin/sse"
 )
@@ -26,76 +24,6 @@ type repeats struct {
 	run    map[string]uint64 // by topic, the number of the last event that was recognised on this connection
 
 	logged map[uint64]struct{} // digests of events that only the log knew, on this connection; at most as many as remembered
-}
-
-// An overlap is the start of a connection, in which the origin may repeat events. Each connection has a new one.
-type overlap struct {
-	isOpen     bool                 // repeats can still come
-	hasRepeats bool                 // some have come
-	stored     map[string]storedLog // by topic; see mayBeStored
-
-	// A new pull does not remember which events the origin is repeating; see isEcho.
-	echoUntil time.Time // zero = it does
-}
-
-// beginOverlap is called when a connection is made.
-func (p *pull) beginOverlap(resumed bool) {
-	p.repeats.begin()
-	p.overlap = overlap{isOpen: true}
-	if resumed && p.repeats.count == 0 {
-		p.overlap.echoUntil = time.Now().Add(echoTime)
-	}
-}
-
-// isRepeat reports whether an event is committed already and the origin has sent it again.
-func (p *pull) isRepeat(topic string, e *sse.Event) bool {
-	s := p.source
-	p.lastID = cmp.Or(e.ID, p.lastID)
-	switch {
-	case s.can.UniqueIDs && p.repeats.has(topic, e):
-		return true
-	case !s.can.Resume || !p.overlap.isOpen:
-		return false
-	}
-	if e.ID == p.partial {
-		p.partial = ""
-	}
-	if p.repeats.known(topic, e, func() bool { return s.isLogged(topic, e) }) {
-		p.overlap.hasRepeats = true // the cursor stays: it is already after this event
-		return true
-	}
-	if e.ID != "" { // otherwise it can be a greeting
-		p.repeats.finish(topic)
-		p.overlap.isOpen = p.partial != ""
-	}
-	return false
-}
-
-// isRepeating reports whether the origin has sent repeats, and may send more.
-func (p *pull) isRepeating() bool { return p.overlap.isOpen && p.overlap.hasRepeats }
-
-func (p *pull) noteFailedCommit() { p.partial = p.lastID }
-
-// wouldRepeat is like isRepeat for an event right after a reconnect, and changes nothing.
-func (p *pull) wouldRepeat(topic string, e *sse.Event) bool {
-	r, log := p.repeats, p.source.Log
-	digest := r.digest(topic, e)
-	if number := r.number[digest]; number > 0 {
-		return number > r.run[topic]
-	}
-	_, twice := r.logged[digest]
-	return !twice && r.run[topic] != finished && log != nil && log.Holds(topic, *e)
-}
-
-// isLogged asks the Log about an event that may be a repeat. If it lacks the event, only the Sink can tell.
-func (s *Source) isLogged(topic string, e *sse.Event) bool {
-	if s.Log != nil && s.Log.Holds(topic, *e) {
-		return true
-	}
-	if sink := s.optional.repeats; sink != nil {
-		sink.ExpectRepeats(topic)
-	}
-	return false
 }
 
 func newRepeats() *repeats {

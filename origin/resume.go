@@ -58,14 +58,14 @@ func (p *pull) noteAccepted() {
 
 // reportReconnect reports a loss between two connections.
 func (p *pull) reportReconnect(ctx context.Context, loss continuity.Loss) error {
-	if err := p.flush(ctx); err != nil { // greetings and the like
+	if err := p.out.commits.flush(ctx); err != nil { // greetings and the like
 		return err
 	}
 	if loss != continuity.NoID && loss != continuity.Refused { // see beginTransform
 		p.bases.gap("")
 	}
 	err := p.reportResendable(ctx, p.scope.topic, p.out.position.holeHere(gapReason(loss)))
-	p.own.allMarked = err == nil && !p.repair.holdsPlace()
+	p.out.ownership.own.allMarked = err == nil && !p.repair.holdsPlace()
 	return err
 }
 
@@ -80,27 +80,13 @@ func (p *pull) checkID(ctx context.Context, m *sse.Event, outputs []Output) erro
 	}
 	seen := continuity.New
 	if isSuspect, isInherited := p.out.position.continuity.Suspects(m.ID); isSuspect {
-		seen = p.recognize(ctx, outputs, isInherited)
+		seen = p.out.dedup.recognize(ctx, outputs, isInherited)
 	}
 	loss, missing := p.out.position.continuity.Message(m.ID, seen, p.conn.waited)
 	p.conn.waited = 0
-	p.conn.message.isEcho = p.isEcho(ctx, m.ID, p.caller.cursor, outputs)
+	p.conn.message.isEcho = p.out.dedup.isEcho(ctx, m.ID, p.caller.cursor, outputs)
 	p.out.position.checkProof(ctx)
 	return p.reportIDs(ctx, m.ID, loss, missing)
-}
-
-// echoTime is how long after the start of a connection a message can be an echo. Later ones with the
-// cursor's id are the origin's heartbeats.
-const echoTime = 5 * time.Second
-
-// isEcho reports whether a message seems to repeat what an earlier pull has published. Only the Sink can be
-// sure and drop it, but it must not pass for a sign of life.
-func (p *pull) isEcho(ctx context.Context, id, cursor string, outputs []Output) bool {
-	isOld := id == cursor || p.out.position.continuity.IsBehind()
-	if !isOld || p.overlap.echoUntil.IsZero() || p.conn.arrived.After(p.overlap.echoUntil) {
-		return false
-	}
-	return p.recognize(ctx, outputs, true) != continuity.New
 }
 
 // checkBareID is checkID for an id that has come without a message, at the end of a read.
@@ -125,29 +111,6 @@ func (p *pull) reportIDs(ctx context.Context, id string, loss continuity.Loss, m
 		p.scope.log.Warn("ids do not continue after a reconnect", "from", p.out.position.continuity.Cursor(), "to", id)
 	}
 	return p.reportReconnect(ctx, loss)
-}
-
-// recognize says whether the relay has had a message's events before. It changes no topic, and drops nothing.
-func (p *pull) recognize(ctx context.Context, outputs []Output, isInherited bool) continuity.Recognition {
-	hasItems, mayBeKnown := false, false
-	for i := range outputs {
-		e := outputs[i].Event
-		topic := p.scope.address(&e)
-		if outputs[i].Kind != OutputItem || e.Control() || topic == "" {
-			continue
-		}
-		e.RepairUTF8()
-		if p.wouldRepeat(topic, &e) {
-			return continuity.Repeat
-		}
-		hasItems = true
-		isMerged := e.Key != "" && (p.bases.merging || outputs[i].Merge) // the topic has other bytes
-		mayBeKnown = mayBeKnown || isInherited && (isMerged || p.mayBeStored(ctx, topic, e))
-	}
-	if hasItems && !mayBeKnown {
-		return continuity.New
-	}
-	return continuity.Unsure
 }
 
 // describeAttempt says how an attempt has ended that began at a time. Only an HTTPStream can refuse an id.

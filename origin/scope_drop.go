@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
-
-	"freshet/origin/sse"
 )
 
 // Whatever does not become an event passes drop. If it was data, it passes lose first.
@@ -89,20 +87,6 @@ func (s *Source) mayExplain(message, reason string, pause time.Duration) bool {
 	}
 	s.explained.Store(key, now)
 	return true
-}
-
-// lose drops data, and reports a gap in e's topic, or in all if it names none.
-func (p *pull) lose(ctx context.Context, e *sse.Event, why error) error {
-	topic := p.scope.address(e)
-	if topic == "" && e.Topic != "" { // nobody can subscribe to it
-		p.scope.drop(droppedAddress, why)
-		return nil
-	}
-	p.scope.noteSkipped(why)
-	if err := p.flush(ctx); err != nil { // the events before it
-		return err
-	}
-	return p.reportLoss(ctx, topic, p.out.position.holeHere(gapReasonOf(why)))
 }
 
 // noteSkipped counts and logs data that is dropped.

@@ -28,7 +28,7 @@ func (p *pull) emptySnapshot(kind string) (events []sse.Event) {
 // get a removal for each key that it has displaced. Those keys are found by reading the state
 // before and after, because the topic's owner may drop the snapshot as a repeat.
 func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
-	if err := p.flush(ctx); err != nil {
+	if err := p.out.commits.flush(ctx); err != nil {
 		return err
 	}
 	outputs, shared, err := p.applySharedPart(ctx, outputs)
@@ -51,7 +51,7 @@ func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
 	}
 	var displaced []string // the topics that lose another feed's keys
 	for i, topic := range topics {
-		if slices.Contains(shared, topic) && p.hasForeignKeys(topic, before[i]) {
+		if slices.Contains(shared, topic) && p.out.ownership.hasForeignKeys(topic, before[i]) {
 			displaced = append(displaced, topic)
 		}
 		p.oweRemovals(topic, before[i], listed[topic])
@@ -66,14 +66,14 @@ func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
 		topic := p.scope.address(&o.Event)
 		switch o.Kind {
 		case OutputSnapshot:
-			if begins[topic] = true; p.batch.has(topic) {
-				err = p.flush(ctx)
+			if begins[topic] = true; p.out.commits.batch.has(topic) {
+				err = p.out.commits.flush(ctx)
 			}
 		case OutputLost, OutputCursor, OutputReconnect:
 			later = append(later, *o)
 		default:
 			if err = p.applyOne(ctx, o); o.Kind == OutputItem && begins[topic] {
-				p.batch.restate(topic, Restatement{Snapshot: true})
+				p.out.commits.batch.restate(topic, Restatement{Snapshot: true})
 				delete(begins, topic)
 			}
 		}
@@ -81,7 +81,7 @@ func (p *pull) applySnapshot(ctx context.Context, outputs []Output) error {
 			return err
 		}
 	}
-	if err := p.flush(ctx); err != nil {
+	if err := p.out.commits.flush(ctx); err != nil {
 		return err
 	}
 	if err := p.removeOwed(ctx, topics, before); err != nil {

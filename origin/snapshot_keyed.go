@@ -41,7 +41,7 @@ func (p *pull) listings(outputs []Output) map[string]*listing {
 			listings[topic].keys[hashKey(o.Event.Key)] = true
 			listings[topic].items++
 			if !o.Event.Remove { // a removal counts once it is committed
-				p.claim(topic, &o.Event)
+				p.out.ownership.claim(topic, &o.Event)
 			}
 		}
 	}
@@ -51,7 +51,7 @@ func (p *pull) listings(outputs []Output) map[string]*listing {
 // applyKeyedSnapshot commits a message's items, and then removes the other keys of their topics. Those
 // are written ahead, as in applySnapshot.
 func (p *pull) applyKeyedSnapshot(ctx context.Context, outputs []Output) error {
-	if err := p.flush(ctx); err != nil {
+	if err := p.out.commits.flush(ctx); err != nil {
 		return err
 	}
 	listings := p.listings(outputs)
@@ -64,7 +64,7 @@ func (p *pull) applyKeyedSnapshot(ctx context.Context, outputs []Output) error {
 		l := listings[topic]
 		l.shared = p.scope.shares(ctx, topic)
 		if l.shared {
-			if _, err := p.markUnknown(ctx, topic, before[i]); err != nil {
+			if _, err := p.out.ownership.markUnknown(ctx, topic, before[i]); err != nil {
 				return err
 			}
 			before[i] = p.ownPart(topic, before[i])
@@ -116,11 +116,11 @@ func (p *pull) commitListed(ctx context.Context, outputs []Output, listings map[
 		if !l.withheld {
 			p.bases.restate(topic, l.keys)
 		}
-		if g, ok := p.batch.index[topic]; ok && !l.shared && len(p.batch.groups[g].events) == l.items {
-			p.batch.restate(topic, Restatement{Keys: l.items})
+		if g, ok := p.out.commits.batch.index[topic]; ok && !l.shared && len(p.out.commits.batch.groups[g].events) == l.items {
+			p.out.commits.batch.restate(topic, Restatement{Keys: l.items})
 		}
 	}
-	return later, p.flush(ctx)
+	return later, p.out.commits.flush(ctx)
 }
 
 // removeUnlisted commits the removals of a snapshot. If it was dropped as a repeat, those are only the
@@ -145,16 +145,16 @@ func (p *pull) removeUnlisted(ctx context.Context, listings map[string]*listing)
 	for topic, l := range listings {
 		for _, key := range slices.Sorted(maps.Keys(l.before)) {
 			if _, owed := slices.BinarySearch(p.owed[topic], hashKey(key)); owed && key != "" && !l.keys[hashKey(key)] {
-				p.add(topic, removal(l.before[key]))
+				p.out.commits.add(topic, removal(l.before[key]))
 			}
 		}
-		if l.items == 0 && !l.shared && p.batch.has(topic) {
-			p.batch.restate(topic, Restatement{Empty: true})
+		if l.items == 0 && !l.shared && p.out.commits.batch.has(topic) {
+			p.out.commits.batch.restate(topic, Restatement{Empty: true})
 		}
 		// The snapshot may be a repeat that has not been recognised. What follows it must then be published again.
-		p.conn.anonymous = p.conn.anonymous || l.witness == "" && p.overlap.isOpen && p.batch.has(topic)
+		p.conn.anonymous = p.conn.anonymous || l.witness == "" && p.out.dedup.overlap.isOpen && p.out.commits.batch.has(topic)
 	}
-	if err := p.flush(ctx); err != nil {
+	if err := p.out.commits.flush(ctx); err != nil {
 		return err
 	}
 	for topic := range listings {

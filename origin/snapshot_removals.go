@@ -146,10 +146,10 @@ func (p *pull) removeOwed(ctx context.Context, topics []string, before []State) 
 			}
 		}
 		for _, key := range slices.Sorted(maps.Keys(vanished)) {
-			p.add(topic, removal(vanished[key]))
+			p.out.commits.add(topic, removal(vanished[key]))
 		}
 	}
-	if err := p.flush(ctx); err != nil {
+	if err := p.out.commits.flush(ctx); err != nil {
 		return err
 	}
 	for _, topic := range topics {

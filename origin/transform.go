@@ -130,6 +130,6 @@ func (p *pull) isTruncatedPoll() bool {
 // followReader moves the cursor to the Reader's place, unless a Transform keeps it.
 func (p *pull) followReader() {
 	if place := p.conn.reader.place; p.source.Transform == nil || !p.ownCursor && place != "" {
-		p.follow(place)
+		p.out.commits.follow(place)
 	}
 }

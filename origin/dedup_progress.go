@@ -18,23 +18,23 @@ type sample struct {
 	sum    uint64 // of their digests without ids, in any order
 }
 
-func (p *pull) addToSample(topic string, events []sse.Event) {
-	for i := 0; i < len(events) && p.sample.events < maxCompared; i++ {
+func (dd *deduplicator) addToSample(topic string, events []sse.Event) {
+	for i := 0; i < len(events) && dd.sample.events < maxCompared; i++ {
 		e := events[i]
 		e.ID = ""
-		p.sample = sample{p.sample.events + 1, p.sample.sum + p.repeats.digest(topic, &e)}
+		dd.sample = sample{dd.sample.events + 1, dd.sample.sum + dd.repeats.digest(topic, &e)}
 	}
 }
 
 // progressOf judges a connection that resumed at a cursor, and has ended with err.
-func (p *pull) progressOf(resumed string, err error) health.Progress {
-	this, previous := p.sample, p.previousSample
-	if p.sample = (sample{}); this.events == 0 {
+func (dd *deduplicator) progressOf(resumed string, err error) health.Progress {
+	this, previous := dd.sample, dd.previousSample
+	if dd.sample = (sample{}); this.events == 0 {
 		return health.NoProgress
 	}
-	p.previousSample = this
-	_, isResponse := p.source.transport.(HTTPStream)
-	cursor := p.out.position.continuity.Cursor()
+	dd.previousSample = this
+	_, isResponse := dd.source.transport.(HTTPStream)
+	cursor := dd.position.continuity.Cursor()
 	differs, moved := this != previous, cursor != resumed && continuity.Sendable(cursor)
 	switch {
 	case !isResponse || !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):

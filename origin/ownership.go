@@ -36,31 +36,40 @@ type ownKey [2]uint64
 
 func (o *ownKeys) has(topic, key string) bool { return o.keys[ownKey{hashKey(topic), hashKey(key)}] }
 
+// An ownership tells the feed's keys in a shared topic from those of other feeds.
+type ownership struct {
+	source   *Source
+	position *position
+	gaps     *gapWriter
+
+	own ownKeys
+}
+
 // claim is called with an item that the feed has published or listed.
-func (p *pull) claim(topic string, e *sse.Event) {
-	if !p.source.SharedKeys || e.Key == "" {
+func (ow *ownership) claim(topic string, e *sse.Event) {
+	if !ow.source.SharedKeys || e.Key == "" {
 		return
 	}
-	if len(p.own.keys) == maxOwnKeys {
-		p.own = ownKeys{overflowed: true}
+	if len(ow.own.keys) == maxOwnKeys {
+		ow.own = ownKeys{overflowed: true}
 	}
-	if p.own.keys == nil {
-		p.own.keys = map[ownKey]bool{}
+	if ow.own.keys == nil {
+		ow.own.keys = map[ownKey]bool{}
 	}
 	key := ownKey{hashKey(topic), hashKey(e.Key)}
 	if e.Remove {
-		delete(p.own.keys, key)
+		delete(ow.own.keys, key)
 	} else {
-		p.own.keys[key] = true
+		ow.own.keys[key] = true
 	}
 }
 
 // isForeign reports whether a value in a shared topic may be another feed's.
-func (p *pull) isForeign(topic string, e sse.Event) bool {
-	if p.source.SharedKeys {
-		return !p.own.has(topic, e.Key)
+func (ow *ownership) isForeign(topic string, e sse.Event) bool {
+	if ow.source.SharedKeys {
+		return !ow.own.has(topic, e.Key)
 	}
-	return !p.source.produces(topic, e)
+	return !ow.source.produces(topic, e)
 }
 
 // ownPart returns the values of a shared topic that are the feed's.
@@ -68,7 +77,7 @@ func (p *pull) ownPart(topic string, state State) State {
 	var own []sse.Event
 	for _, e := range state.values() {
 		_, owed := slices.BinarySearch(p.owed[topic], hashKey(e.Key)) // by an unfinished snapshot
-		if owed || !p.isForeign(topic, e) {
+		if owed || !p.out.ownership.isForeign(topic, e) {
 			own = append(own, e)
 		}
 	}
@@ -78,9 +87,9 @@ func (p *pull) ownPart(topic string, state State) State {
 
 // markUnknown commits a gap if a shared topic may have current values of the feed that the pull does
 // not know. Call it before a snapshot, whose items are claimed.
-func (p *pull) markUnknown(ctx context.Context, topic string, state State) (gapped bool, err error) {
-	o := &p.own
-	mayHaveUnknown := p.source.SharedKeys && (p.out.position.inherited || o.overflowed)
+func (ow *ownership) markUnknown(ctx context.Context, topic string, state State) (gapped bool, err error) {
+	o := &ow.own
+	mayHaveUnknown := ow.source.SharedKeys && (ow.position.inherited || o.overflowed)
 	if !mayHaveUnknown || o.allMarked || o.marked[topic] {
 		return false, nil
 	}
@@ -89,8 +98,8 @@ func (p *pull) markUnknown(ctx context.Context, topic string, state State) (gapp
 		gapped = gapped || key != "" && !o.has(topic, key)
 	}
 	if gapped {
-		delete(p.out.gaps.losses.gapped, topic) // other feeds have written since
-		if err := p.out.gaps.gap(ctx, topic, p.out.position.holeHere(gapRestart)); err != nil {
+		delete(ow.gaps.losses.gapped, topic) // other feeds have written since
+		if err := ow.gaps.gap(ctx, topic, ow.position.holeHere(gapRestart)); err != nil {
 			return false, err
 		}
 	}
@@ -131,8 +140,8 @@ func (p *pull) applySharedPart(ctx context.Context, outputs []Output) (rest []Ou
 }
 
 // hasForeignKeys reports whether the state of a shared topic may have another feed's keys.
-func (p *pull) hasForeignKeys(topic string, state State) bool {
+func (ow *ownership) hasForeignKeys(topic string, state State) bool {
 	return slices.ContainsFunc(state.Events, func(e sse.Event) bool {
-		return e.Key != "" && !e.Remove && p.isForeign(topic, e)
+		return e.Key != "" && !e.Remove && ow.isForeign(topic, e)
 	})
 }

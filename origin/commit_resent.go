@@ -61,22 +61,22 @@ func (s *Source) expectsResent(reason gapReason) bool {
 }
 
 // mayPrecedeGap reports whether the connection has resumed, and has brought no new id so far.
-func (p *pull) mayPrecedeGap() bool {
-	return !p.resent.hasContinued && p.conn.resumedFrom != "" && p.resent.gappedAt.IsZero() && p.source.Store != nil
+func (cm *committer) mayPrecedeGap() bool {
+	return !cm.resent.hasContinued && cm.conn.resumedFrom != "" && cm.resent.gappedAt.IsZero() && cm.source.Store != nil
 }
 
 // noteResentValue is called for each event, when it is known whether the pull drops it as a repeat.
-func (p *pull) noteResentValue(topic string, e *sse.Event, isRepeat bool) {
-	r, s := &p.resent, p.source
-	isNew := e.ID != "" && !isRepeat && !p.conn.message.isEcho
-	if isNew && p.mayPrecedeGap() {
+func (cm *committer) noteResentValue(topic string, e *sse.Event, isRepeat bool) {
+	r, s := &cm.resent, cm.source
+	isNew := e.ID != "" && !isRepeat && !cm.conn.message.isEcho
+	if isNew && cm.mayPrecedeGap() {
 		*r = resent{hasContinued: true}
 	}
-	if r.gappedAt.IsZero() && !p.mayPrecedeGap() {
+	if r.gappedAt.IsZero() && !cm.mayPrecedeGap() {
 		return
 	}
-	isValue := e.Key != "" && !e.Remove && !p.bases.merging && (s.Snapshot == "" || s.Updates != "")
-	mayBeDropped := isRepeat || e.ID != "" && p.conn.arrived.Sub(r.gappedAt) < resendTime
+	isValue := e.Key != "" && !e.Remove && !cm.bases.merging && (s.Snapshot == "" || s.Updates != "")
+	mayBeDropped := isRepeat || e.ID != "" && cm.conn.arrived.Sub(r.gappedAt) < resendTime
 	if !isValue || r.count >= maxNamed || !r.gappedAt.IsZero() && !mayBeDropped {
 		return
 	}
@@ -89,8 +89,8 @@ func (p *pull) noteResentValue(topic string, e *sse.Event, isRepeat bool) {
 	r.count -= len(r.values[topic])
 	r.values[topic][hashKey(e.Key)] = valueDigest(e)
 	r.count += len(r.values[topic])
-	r.unchecked[topic], r.sentAt = true, p.conn.arrived
-	if p.conn.message.isResumeEvent {
+	r.unchecked[topic], r.sentAt = true, cm.conn.arrived
+	if cm.conn.message.isResumeEvent {
 		r.noteLast(topic, e)
 	}
 }
@@ -137,13 +137,13 @@ func (r *resent) sortOut(topic string, state State) (last, older []sse.Event, om
 func valueDigest(e *sse.Event) uint64 { return maphash.String(digestSeed, e.Type) ^ digestOf(e.Data) }
 
 // noteResentSnapshot is called with the outputs of each message, before they take effect.
-func (p *pull) noteResentSnapshot(ctx context.Context, outputs []Output) {
-	r := &p.resent
+func (cm *committer) noteResentSnapshot(ctx context.Context, outputs []Output) {
+	r := &cm.resent
 	if !r.gappedAt.IsZero() {
-		p.renewSnapshots(ctx, outputs)
+		cm.renewSnapshots(ctx, outputs)
 		return
 	}
-	if !p.mayPrecedeGap() {
+	if !cm.mayPrecedeGap() {
 		return
 	}
 	has := func(kind OutputKind) bool {
@@ -153,7 +153,7 @@ func (p *pull) noteResentSnapshot(ctx context.Context, outputs []Output) {
 		r.messages, r.bytes = nil, 0
 		return
 	}
-	if r.bytes > p.source.MaxMessage || r.messages == nil && !has(OutputSnapshot) {
+	if r.bytes > cm.source.MaxMessage || r.messages == nil && !has(OutputSnapshot) {
 		return
 	}
 	var kept []Output
@@ -165,31 +165,31 @@ func (p *pull) noteResentSnapshot(ctx context.Context, outputs []Output) {
 		}
 	}
 	if len(kept) > 0 {
-		r.messages, r.sentAt = append(r.messages, kept), p.conn.arrived
+		r.messages, r.sentAt = append(r.messages, kept), cm.conn.arrived
 	}
-	if r.bytes > p.source.MaxMessage {
+	if r.bytes > cm.source.MaxMessage {
 		r.messages = nil
 	}
 }
 
 // renewSnapshots takes the ids from a repeated snapshot, and from the repeats that follow it, so that nobody drops them.
-func (p *pull) renewSnapshots(ctx context.Context, outputs []Output) {
-	r := &p.resent
+func (cm *committer) renewSnapshots(ctx context.Context, outputs []Output) {
+	r := &cm.resent
 	var restated map[string]bool
 	for i := range outputs {
 		o := &outputs[i]
 		if o.Kind != OutputSnapshot && restated == nil && len(r.renewed) == 0 {
 			continue
 		}
-		topic := p.scope.address(&o.Event)
+		topic := cm.scope.address(&o.Event)
 		switch {
-		case o.Kind == OutputSnapshot && r.gapped.has(topic) && p.conn.arrived.Sub(r.gappedAt) < resendTime:
+		case o.Kind == OutputSnapshot && r.gapped.has(topic) && cm.conn.arrived.Sub(r.gappedAt) < resendTime:
 			if restated == nil {
 				restated = map[string]bool{}
 			}
 			restated[topic] = true
 		case o.Event.ID == "" || !restated[topic] && !r.renewed[topic]:
-		case p.recognize(ctx, outputs[i:i+1], true) != continuity.New:
+		case cm.dedup.recognize(ctx, outputs[i:i+1], true) != continuity.New:
 			o.Event.ID = ""
 			r.renew(topic)
 		case !restated[topic]:
@@ -219,10 +219,10 @@ func (r *resent) noteGap(topic string, reason gapReason, arrived time.Time) [][]
 
 // reportResendable reports a loss, and then applies the snapshots again that the origin has repeated just before it.
 func (p *pull) reportResendable(ctx context.Context, topic string, h hole) error {
-	if err := p.reportLoss(ctx, topic, h); err != nil || !p.source.expectsResent(h.reason) {
+	if err := p.out.commits.reportLoss(ctx, topic, h); err != nil || !p.source.expectsResent(h.reason) {
 		return err
 	}
-	r := &p.resent
+	r := &p.out.commits.resent
 	messages := r.noteGap(topic, h.reason, p.conn.arrived)
 	if len(messages) == 0 || p.repair.holdsPlace() { // a response has newer values
 		return nil
@@ -240,7 +240,7 @@ func (p *pull) reportResendable(ctx context.Context, topic string, h hole) error
 			return err
 		}
 	}
-	return p.flush(ctx)
+	return p.out.commits.flush(ctx)
 }
 
 // applyAsEcho applies outputs that are no sign of the origin's life.
@@ -256,8 +256,8 @@ func (r *resent) isPending() bool { return len(r.unchecked) > 0 && !r.gappedAt.I
 
 // republishResent commits the outdated values that the origin has sent again. The batch must be empty. It returns
 // when to call it again; zero = never.
-func (p *pull) republishResent(ctx context.Context) (time.Time, error) {
-	r := &p.resent
+func (cm *committer) republishResent(ctx context.Context) (time.Time, error) {
+	r := &cm.resent
 	if !r.isPending() {
 		return time.Time{}, nil
 	}
@@ -265,7 +265,7 @@ func (p *pull) republishResent(ctx context.Context) (time.Time, error) {
 		return r.checkAt, nil
 	}
 	topics := slices.DeleteFunc(slices.Sorted(maps.Keys(r.unchecked)), func(topic string) bool { return !r.gapped.has(topic) })
-	states, err := p.out.store.currentStates(ctx, topics)
+	states, err := cm.store.currentStates(ctx, topics)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -278,18 +278,18 @@ func (p *pull) republishResent(ctx context.Context) (time.Time, error) {
 			values = append(values, last...)
 		}
 		for _, e := range values {
-			p.add(topic, sse.Event{Type: e.Type, Key: e.Key, Data: e.Data})
+			cm.add(topic, sse.Event{Type: e.Type, Key: e.Key, Data: e.Data})
 		}
-		if p.batch.has(topic) {
+		if cm.batch.has(topic) {
 			republished = append(republished, topic)
 		}
 	}
 	r.values, r.count, r.unchecked = nil, 0, nil
 	r.checkAt = time.Now().Add(resentInterval)
-	defer p.repair.yieldToResponse()()
-	err = p.flushRefreshes(ctx)
+	defer cm.repair.yieldToResponse()()
+	err = cm.flushRefreshes(ctx)
 	for _, topic := range republished { // these events have ended the owner's search for repeats
-		if sink := p.source.optional.repeats; sink != nil && p.conn.arrived.Sub(r.gappedAt) < resendTime {
+		if sink := cm.source.optional.repeats; sink != nil && cm.conn.arrived.Sub(r.gappedAt) < resendTime {
 			sink.ExpectRepeats(topic)
 		}
 	}

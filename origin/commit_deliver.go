@@ -1,0 +1,189 @@
+package origin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"freshet/origin/internal/continuity"
+	"freshet/origin/sse"
+)
+
+// errTopicEnded says that the only topic of a pull has ended here.
+var errTopicEnded = errors.New("the topic has ended here")
+
+// begin is called when a connection is made.
+func (p *pull) begin(ctx context.Context, resumed bool) error {
+	p.opener.everOpen = true
+	p.out.dedup.beginOverlap(resumed)
+	p.out.commits.beginCommits()
+	p.out.gaps.losses.beginConnection()
+	if err := p.resumeRemovals(ctx); err != nil {
+		return err
+	}
+	if err := p.checkOpening(ctx, resumed); err != nil {
+		return err
+	}
+	p.out.repairer.awaitFirstResponse(ctx)
+	p.noteAccepted()
+	return nil
+}
+
+// route takes an event to its topic, or acts on it if it is a control event.
+func (p *pull) route(ctx context.Context, e *sse.Event, original []byte) error {
+	topic := p.scope.address(e)
+	if topic == "" && (e.Topic != "" || !e.Control()) {
+		p.scope.drop(droppedAddress, foreignTopic(e.Topic))
+		return nil
+	}
+	if e.Control() {
+		if err := p.out.commits.flush(ctx); err != nil { // the events before it
+			return err
+		}
+		return p.control(ctx, topic, e)
+	}
+	return p.out.commits.deliver(ctx, topic, e, original)
+}
+
+// deliver adds an event to the batch. original is its data before any merging. After an error the caller must reconnect.
+func (cm *committer) deliver(ctx context.Context, topic string, e *sse.Event, original []byte) error {
+	if loss := cm.position.continuity.Event(); loss != continuity.None {
+		if err := cm.gaps.gap(ctx, topic, cm.position.holeHere(gapReason(loss))); err != nil {
+			return err
+		}
+		cm.position.continuity.Reported()
+	}
+	cm.conn.hasEvents = true
+	isRepeat := cm.dedup.isRepeat(topic, e)
+	cm.noteResentValue(topic, e, isRepeat)
+	if isRepeat {
+		cm.source.Metrics.repeats.Inc()
+		return nil
+	}
+	if err := cm.repairer.noteIncrement(ctx, e); err != nil {
+		return err
+	}
+	cm.add(topic, *e)
+	cm.noteTime(original)
+	return nil
+}
+
+// control acts on a control event. It passes none on: subscribers get only the relay's own control events.
+func (p *pull) control(ctx context.Context, topic string, e *sse.Event) error {
+	switch e.Type {
+	case sse.TypeOpen:
+		p.out.position.continuity.Confirmed(e.ID)
+		return nil
+	case sse.TypeGap:
+		var data struct {
+			OldestID string `json:"oldest_id"`
+		}
+		// Another origin's gap may have other data, or none.
+		_ = json.Unmarshal(e.Data, &data)
+		h := p.out.position.holeHere(gapOrigin)
+		h.oldestID = data.OldestID
+		return p.reportResendable(ctx, topic, h)
+	case sse.TypeEnd:
+		if p.scope.topic != "" || topic == "" {
+			return errEnded
+		}
+		if err := p.source.Sink.End(ctx, topic); err != nil {
+			return fmt.Errorf("commit end: %w", err)
+		}
+		p.out.gaps.losses.forget(topic)
+		return nil
+	}
+	p.scope.drop(droppedReserved, fmt.Errorf("the type %q is reserved", e.Type))
+	return nil
+}
+
+// follow moves the cursor to the newest id of the stream. If events before it are not committed yet, flush will do that.
+// If the origin is repeating events, the cursor is already after them.
+func (cm *committer) follow(place string) {
+	if !cm.source.can.Resume || cm.position.continuity.IsBehind() {
+		return
+	}
+	if len(cm.batch.groups) > 0 {
+		cm.batch.place = place
+		return
+	}
+	if !cm.dedup.isRepeating() && place != cm.position.continuity.Cursor() {
+		cm.position.advance(place)
+	}
+}
+
+// addPolled is add for a change that a poll has brought.
+func (cm *committer) addPolled(topic string, e sse.Event) {
+	cm.add(topic, e)
+	if !e.Remove && cm.source.can.Poll > 0 {
+		cm.noteTime(e.Data)
+	}
+}
+
+// addRevived adds an unchanged item whose key has expired for lack of polls. Like a refresh, it is no news.
+func (cm *committer) addRevived(topic string, e sse.Event) {
+	hadNews := cm.batch.hasNews
+	cm.add(topic, e)
+	cm.batch.hasNews = hadNews
+}
+
+// noteTime is called for each item of the origin that joins the batch, with the data that it came with.
+func (cm *committer) noteTime(data []byte) {
+	times := cm.source.EventTime
+	if times == nil || cm.conn.message.isEcho {
+		return
+	}
+	if times.InMessage() {
+		data, cm.conn.message.untimed = cm.conn.message.untimed, nil
+	}
+	if data == nil {
+		return
+	}
+	at, err := times.Read(data)
+	if err == nil {
+		cm.batch.newest = later(cm.batch.newest, at)
+	} else if cm.source.mayExplain("untimed", "", time.Hour) {
+		cm.scope.log.Info("item has no event_time", "error", cm.source.Describe(err))
+	}
+}
+
+// caughtUp counts time in which the origin had nothing to send.
+func (cm *committer) caughtUp(ctx context.Context, waited time.Duration) error {
+	if !cm.gaps.countPause(waited) {
+		return nil
+	}
+	if err := cm.flush(ctx); err != nil { // what came before belongs to the backlog
+		return err
+	}
+	cm.gaps.endBacklog()
+	return nil
+}
+
+// lose drops data, and reports a gap in e's topic, or in all if it names none.
+func (cm *committer) lose(ctx context.Context, e *sse.Event, why error) error {
+	topic := cm.scope.address(e)
+	if topic == "" && e.Topic != "" { // nobody can subscribe to it
+		cm.scope.drop(droppedAddress, why)
+		return nil
+	}
+	cm.scope.noteSkipped(why)
+	if err := cm.flush(ctx); err != nil { // the events before it
+		return err
+	}
+	return cm.reportLoss(ctx, topic, cm.position.holeHere(gapReasonOf(why)))
+}
+
+// reportLoss reports missing events in one topic, or if that is "", in all topics of the feed. If the
+// reason may be resendable, call reportResendable instead.
+func (cm *committer) reportLoss(ctx context.Context, topic string, h hole) error {
+	isRepaired, err := cm.repairer.repairLoss(ctx, topic, h)
+	if !isRepaired {
+		err = cm.gaps.reportUnrepaired(ctx, topic, h)
+	}
+	if err == nil && cm.source.can.Poll == 0 && !cm.source.expectsResent(h.reason) {
+		cm.resent = resent{hasContinued: true}
+	}
+	return err
+}
