@@ -2,9 +2,7 @@ package origin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"freshet/origin/internal/continuity"
@@ -20,7 +18,7 @@ func (p *pull) begin(ctx context.Context, resumed bool) error {
 	p.out.dedup.beginOverlap(resumed)
 	p.out.commits.beginCommits()
 	p.out.gaps.losses.beginConnection()
-	if err := p.resumeRemovals(ctx); err != nil {
+	if err := p.out.remover.resumeRemovals(ctx); err != nil {
 		return err
 	}
 	if err := p.checkOpening(ctx, resumed); err != nil {
@@ -29,22 +27,6 @@ func (p *pull) begin(ctx context.Context, resumed bool) error {
 	p.out.repairer.awaitFirstResponse(ctx)
 	p.noteAccepted()
 	return nil
-}
-
-// route takes an event to its topic, or acts on it if it is a control event.
-func (p *pull) route(ctx context.Context, e *sse.Event, original []byte) error {
-	topic := p.scope.address(e)
-	if topic == "" && (e.Topic != "" || !e.Control()) {
-		p.scope.drop(droppedAddress, foreignTopic(e.Topic))
-		return nil
-	}
-	if e.Control() {
-		if err := p.out.commits.flush(ctx); err != nil { // the events before it
-			return err
-		}
-		return p.control(ctx, topic, e)
-	}
-	return p.out.commits.deliver(ctx, topic, e, original)
 }
 
 // deliver adds an event to the batch. original is its data before any merging. After an error the caller must reconnect.
@@ -67,35 +49,6 @@ func (cm *committer) deliver(ctx context.Context, topic string, e *sse.Event, or
 	}
 	cm.add(topic, *e)
 	cm.noteTime(original)
-	return nil
-}
-
-// control acts on a control event. It passes none on: subscribers get only the relay's own control events.
-func (p *pull) control(ctx context.Context, topic string, e *sse.Event) error {
-	switch e.Type {
-	case sse.TypeOpen:
-		p.out.position.continuity.Confirmed(e.ID)
-		return nil
-	case sse.TypeGap:
-		var data struct {
-			OldestID string `json:"oldest_id"`
-		}
-		// Another origin's gap may have other data, or none.
-		_ = json.Unmarshal(e.Data, &data)
-		h := p.out.position.holeHere(gapOrigin)
-		h.oldestID = data.OldestID
-		return p.reportResendable(ctx, topic, h)
-	case sse.TypeEnd:
-		if p.scope.topic != "" || topic == "" {
-			return errEnded
-		}
-		if err := p.source.Sink.End(ctx, topic); err != nil {
-			return fmt.Errorf("commit end: %w", err)
-		}
-		p.out.gaps.losses.forget(topic)
-		return nil
-	}
-	p.scope.drop(droppedReserved, fmt.Errorf("the type %q is reserved", e.Type))
 	return nil
 }
 

@@ -217,40 +217,6 @@ func (r *resent) noteGap(topic string, reason gapReason, arrived time.Time) [][]
 	return messages
 }
 
-// reportResendable reports a loss, and then applies the snapshots again that the origin has repeated just before it.
-func (p *pull) reportResendable(ctx context.Context, topic string, h hole) error {
-	if err := p.out.commits.reportLoss(ctx, topic, h); err != nil || !p.source.expectsResent(h.reason) {
-		return err
-	}
-	r := &p.out.commits.resent
-	messages := r.noteGap(topic, h.reason, p.conn.arrived)
-	if len(messages) == 0 || p.repair.holdsPlace() { // a response has newer values
-		return nil
-	}
-	defer p.repair.yieldToResponse()()
-	for _, outputs := range messages {
-		outputs = slices.DeleteFunc(outputs, func(o Output) bool { return !r.gapped.has(p.scope.address(&o.Event)) })
-		for _, o := range outputs {
-			if o.Kind == OutputSnapshot {
-				r.renew(p.scope.address(&o.Event))
-			}
-		}
-		outputs = slices.DeleteFunc(outputs, func(o Output) bool { return !r.renewed[p.scope.address(&o.Event)] })
-		if err := p.applyAsEcho(ctx, outputs); err != nil {
-			return err
-		}
-	}
-	return p.out.commits.flush(ctx)
-}
-
-// applyAsEcho applies outputs that are no sign of the origin's life.
-func (p *pull) applyAsEcho(ctx context.Context, outputs []Output) error {
-	m := &p.conn.message
-	defer func(isEcho, hasSnapshot bool) { m.isEcho, m.hasSnapshot = isEcho, hasSnapshot }(m.isEcho, m.hasSnapshot)
-	m.isEcho = true
-	return p.apply(ctx, outputs)
-}
-
 // isPending reports whether republishResent has anything to do.
 func (r *resent) isPending() bool { return len(r.unchecked) > 0 && !r.gappedAt.IsZero() }
 

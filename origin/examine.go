@@ -88,7 +88,7 @@ func (s *Source) TrySnapshot(ctx context.Context, url int) (items []sse.Event, h
 		return nil, nil, 0, result.err
 	}
 	p.repair.lost.add("")
-	byTopic, losses := p.itemsByTopic(ctx, result.outputs)
+	byTopic, losses := p.out.differ.itemsByTopic(ctx, result.outputs)
 	for _, loss := range losses {
 		p.scope.drop(reasonOf(loss.Err), loss.Err)
 	}

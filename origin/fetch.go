@@ -261,7 +261,7 @@ func (p *pull) applyFailedFetch(ctx context.Context, outputs []Output) error {
 		p.scope.drop(droppedTransform, failure)
 		return failure
 	}
-	if err := p.apply(ctx, outputs); err != nil {
+	if err := p.out.applier.apply(ctx, outputs); err != nil {
 		f.abandoned = 0 // its gap is not committed
 		return err
 	}

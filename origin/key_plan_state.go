@@ -36,10 +36,10 @@ func (p *pull) repairState(ctx context.Context) (err error) {
 	for _, key := range repairs.Remove {
 		e := values[key]
 		p.out.commits.add(p.scope.topic, removal(sse.Event{Type: e.Type, Key: key, Data: e.Data}))
-		p.allowRestating(p.scope.topic) // the other keys may fit now
+		p.out.differ.allowRestating(p.scope.topic) // the other keys may fit now
 	}
 	if repairs.Completes && len(repairs.Repeat) == 0 {
-		p.restateEmpty(p.scope.topic, state)
+		p.out.differ.restateEmpty(p.scope.topic, state)
 	}
 	for _, key := range repairs.Repeat {
 		e := values[key]

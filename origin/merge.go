@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"freshet/origin/mergepatch"
-	"freshet/origin/sse"
 )
 
 // Updates says what a keyed item means for its key. The zero value leaves that open: after a snapshot,
@@ -140,23 +139,37 @@ func (b *bases) trim() {
 	}
 }
 
+// A merger turns patches into whole values.
+type merger struct {
+	source   *Source
+	scope    *scope
+	conn     *connState
+	bases    *bases
+	store    *stateReader
+	repairer *repairer
+	dedup    *deduplicator
+	commits  *committer
+
+	shared map[string]bool // by topic, whether another feed wrote to it at the last snapshot
+}
+
 // baseOf returns a key's value, from the topic's state if need be.
-func (p *pull) baseOf(ctx context.Context, topic, key string) (value base, found bool, err error) {
-	b := &p.bases
+func (mg *merger) baseOf(ctx context.Context, topic, key string) (value base, found bool, err error) {
+	b := mg.bases
 	t := b.table(topic)
 	value, found = t.Get(key)
 	if value.Data == nil && t.Judge("") == mergepatch.Doubtful {
-		if err := p.recheckOutdated(ctx, t); err != nil {
+		if err := mg.recheckOutdated(ctx, t); err != nil {
 			return value, false, err
 		}
 	}
-	if found || t.loaded || t.gapped && p.source.mergesAll() {
+	if found || t.loaded || t.gapped && mg.source.mergesAll() {
 		return value, found, nil
 	}
-	if err := p.out.commits.flush(ctx); err != nil {
+	if err := mg.commits.flush(ctx); err != nil {
 		return value, false, err
 	}
-	state, err := p.out.store.currentState(ctx, topic)
+	state, err := mg.store.currentState(ctx, topic)
 	if err != nil {
 		return value, false, err
 	}
@@ -176,25 +189,22 @@ func (p *pull) baseOf(ctx context.Context, topic, key string) (value base, found
 
 var errWithheld = errors.New("its value is older than a gap, or may have been lost")
 
-// isPatch reports whether an item needs a base. Any patch but an object replaces the value.
-func (o *Output) isPatch() bool { return o.Merge && (o.Object || mergepatch.IsObject(o.Event.Data)) }
-
 // resolve turns a patch into its whole value, and gives a removal without data the last data. The
 // output may become a loss, or be ignored.
-func (p *pull) resolve(ctx context.Context, o *Output) error {
-	b, e := &p.bases, &o.Event
-	bare := e.Remove && e.Data == nil && p.source.Transform != nil
+func (mg *merger) resolve(ctx context.Context, o *Output) error {
+	b, e := mg.bases, &o.Event
+	bare := e.Remove && e.Data == nil && mg.source.Transform != nil
 	b.merging = b.merging || o.Merge
-	if b.active = b.active || b.merging || bare; e.Key != "" && (b.merging || p.conn.anonymous) {
+	if b.active = b.active || b.merging || bare; e.Key != "" && (b.merging || mg.conn.anonymous) {
 		// A replayed patch yields other bytes than the first time, and is published. If the events after
 		// it were dropped as repeats, the key would end on that intermediate value.
-		p.out.dedup.repeats.add(p.scope.address(e), e) // only for recognize
+		mg.dedup.repeats.add(mg.scope.address(e), e) // only for recognize
 		e.ID = ""
 	}
 	if !b.active || e.Key == "" {
 		return nil
 	}
-	topic := p.scope.address(e)
+	topic := mg.scope.address(e)
 	if topic == "" {
 		return nil
 	}
@@ -202,11 +212,11 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 	isPatch := o.isPatch()
 	if isPatch || bare {
 		var err error
-		if old, _, err = p.baseOf(ctx, topic, e.Key); err != nil {
+		if old, _, err = mg.baseOf(ctx, topic, e.Key); err != nil {
 			return err
 		}
 	}
-	t, firstIsWhole := b.table(topic), p.source.mergesAll()
+	t, firstIsWhole := b.table(topic), mg.source.mergesAll()
 	verdict := t.Judge(e.Key)
 	if o.Always {
 		verdict = mergepatch.Reliable
@@ -216,10 +226,10 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 		e.Data = old.Data
 	case !isPatch:
 	case verdict == mergepatch.Outdated, verdict == mergepatch.Lost, verdict == mergepatch.Doubtful && !firstIsWhole:
-		if err := p.out.repairer.noteWithheld(ctx, topic, e); err != nil {
+		if err := mg.repairer.noteWithheld(ctx, topic, e); err != nil {
 			return err
 		}
-		p.withhold(t, old, e)
+		mg.withhold(t, old, e)
 		o.Kind, o.Err = OutputIgnored, fmt.Errorf("a patch for the key %q of %s is withheld: %w", e.Key, topic, errWithheld)
 		return nil
 	case old.Data != nil || !firstIsWhole:
@@ -227,7 +237,7 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 			old.Data = nil
 		}
 		e.Data = mergepatch.ApplyObjects(old.Data, e.Data)
-		if p.scope.vet(o) != OutputItem {
+		if mg.scope.vet(o) != OutputItem {
 			return nil
 		}
 	}
@@ -237,48 +247,4 @@ func (p *pull) resolve(ctx context.Context, o *Output) error {
 		b.set(t, e.Key, base{Data: e.Data, Object: isPatch || o.Object})
 	}
 	return nil
-}
-
-// applyItem takes an item of a stream to the batch.
-func (p *pull) applyItem(ctx context.Context, o *Output) error {
-	e, original := &o.Event, o.Event.Data
-	if e.Type == sse.TypeGap && (e.Topic == "" || p.scope.address(e) != "") {
-		p.bases.gap(p.scope.address(e))
-	} else if e.Type == sse.TypeEnd {
-		p.bases.forget(p.scope.address(e))
-	}
-	isBare, err := p.isBareChange(ctx, e)
-	if err != nil {
-		return err
-	}
-	if isBare { // its base stays, as the key's last whole value
-		err := p.route(ctx, e, original)
-		p.out.commits.batch.doubt(p.scope.address(e), e.Key)
-		return err
-	}
-	if err := p.resolve(ctx, o); err != nil {
-		return err
-	}
-	if o.Kind != OutputItem {
-		return p.applyOne(ctx, o)
-	}
-	return p.route(ctx, e, original)
-}
-
-// applyLoss reports a loss, and keeps later patches from building on it.
-func (p *pull) applyLoss(ctx context.Context, o *Output) error {
-	e, topic := &o.Event, p.scope.address(&o.Event)
-	err := p.out.commits.lose(ctx, e, o.Err)
-	switch {
-	case topic == "" && e.Topic != "", p.source.mergesAll() && len(e.Key) > maxKey: // no key's value is affected
-	case !p.source.mergesAll():
-		p.bases.gap(topic)
-	case e.Key != "":
-		p.bases.set(p.bases.table(topic), e.Key, base{Outdated: true})
-	case err == nil && p.source.can.Poll == 0:
-		// The next item of any key would pass for a whole value, which only a fresh connection brings.
-		p.out.position.advance("")
-		return errReconnect
-	}
-	return err
 }

@@ -76,11 +76,11 @@ func (b *bases) touch(t *baseTable) {
 }
 
 // withhold keeps a patch that has no reliable base.
-func (p *pull) withhold(t *baseTable, old base, patch *sse.Event) {
-	b, key := &p.bases, patch.Key
+func (mg *merger) withhold(t *baseTable, old base, patch *sse.Event) {
+	b, key := mg.bases, patch.Key
 	b.set(t, key, base{Data: old.Data, Outdated: true, KeyOnly: old.KeyOnly})
-	isTooLarge := old.Data == nil && p.source.mergesAll() // or lost, and then the state stays partial
-	if isTooLarge || p.source.optional.doubts == nil {
+	isTooLarge := old.Data == nil && mg.source.mergesAll() // or lost, and then the state stays partial
+	if isTooLarge || mg.source.optional.doubts == nil {
 		return
 	}
 	value := withheldValue{event: sse.Event{Data: old.Data}}
@@ -88,14 +88,14 @@ func (p *pull) withhold(t *baseTable, old base, patch *sse.Event) {
 		value = *earlier
 	}
 	data := mergepatch.Apply(value.event.Data, patch.Data)
-	if len(patch.Type)+len(key)+len(data) > p.source.MaxEvent {
+	if len(patch.Type)+len(key)+len(data) > mg.source.MaxEvent {
 		data = mergepatch.Apply(nil, patch.Data)
 	}
 	value.event = sse.Event{Type: patch.Type, Key: key, Data: data}
 	b.setWithheld(t, key, &value)
 
 	mayBeMissing := value.published.IsZero() && (old.Data == nil || old.KeyOnly)
-	ttl := p.source.keyTTL(t.topic)
+	ttl := mg.source.keyTTL(t.topic)
 	mayExpire := ttl > 0 && time.Since(value.published) >= ttl/refreshesPerTTL
 	if (mayBeMissing || mayExpire) && !t.LostKeys { // else the state stays partial until a snapshot
 		t.withheld.due[key] = true
@@ -104,28 +104,28 @@ func (p *pull) withhold(t *baseTable, old base, patch *sse.Event) {
 }
 
 // publishWithheld adds the withheld values that are due to the batch. Call it after each message.
-func (p *pull) publishWithheld(ctx context.Context) error {
-	b := &p.bases
+func (mg *merger) publishWithheld(ctx context.Context) error {
+	b := mg.bases
 	if len(b.touched) == 0 {
 		return nil
 	}
 	for topic := range b.touched {
 		t := b.tables[topic]
-		if t == nil || t.doubtsUnknownKeys() && p.source.keyTTL(topic) == 0 {
+		if t == nil || t.doubtsUnknownKeys() && mg.source.keyTTL(topic) == 0 {
 			continue
 		}
 		for _, key := range slices.Sorted(maps.Keys(t.withheld.due)) {
 			value := t.withheld.byKey[key]
 			value.published = time.Now()
-			p.out.commits.add(topic, value.event)
-			p.out.commits.batch.doubt(topic, key)
+			mg.commits.add(topic, value.event)
+			mg.commits.batch.doubt(topic, key)
 			b.set(t, key, base{Data: value.event.Data, Outdated: true, KeyOnly: true})
 		}
 		clear(t.withheld.due)
 	}
 	clear(b.touched)
-	if p.source.can.Poll > 0 { // the next response is compared with the state
-		return p.out.commits.flush(ctx)
+	if mg.source.can.Poll > 0 { // the next response is compared with the state
+		return mg.commits.flush(ctx)
 	}
 	return nil
 }
@@ -137,12 +137,12 @@ func (t *baseTable) doubtsUnknownKeys() bool {
 
 // recheckOutdated finds the outdated values that have expired, or that another writer has replaced. The
 // state is no longer partial for them, so they must not keep unknown keys withheld.
-func (p *pull) recheckOutdated(ctx context.Context, t *baseTable) error {
+func (mg *merger) recheckOutdated(ctx context.Context, t *baseTable) error {
 	began := time.Now()
 	if began.Before(t.recheck) {
 		return nil
 	}
-	states, err := p.out.store.states(ctx, []string{t.topic})
+	states, err := mg.store.states(ctx, []string{t.topic})
 	if err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (p *pull) recheckOutdated(ctx context.Context, t *baseTable) error {
 		value, _ := t.Get(key)
 		if value.Outdated && value.Data != nil && !bytes.Equal(held[key].Data, value.Data) {
 			value.KeyOnly = true
-			p.bases.set(t, key, value)
+			mg.bases.set(t, key, value)
 		}
 	}
 	return nil

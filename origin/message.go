@@ -72,10 +72,6 @@ func (p *pull) interpret(ctx context.Context, dst []Output, m *sse.Event) []Outp
 	return dst
 }
 
-func lost(topic string, why error) Output {
-	return Output{Kind: OutputLost, Event: sse.Event{Topic: topic}, Err: why}
-}
-
 // interpretData applies Fail, Skip, and the Transform or the Mapper and Snapshot.
 func (p *pull) interpretData(ctx context.Context, dst []Output, m sse.Event) []Output {
 	s := p.source

@@ -72,19 +72,6 @@ func (ow *ownership) isForeign(topic string, e sse.Event) bool {
 	return !ow.source.produces(topic, e)
 }
 
-// ownPart returns the values of a shared topic that are the feed's.
-func (p *pull) ownPart(topic string, state State) State {
-	var own []sse.Event
-	for _, e := range state.values() {
-		_, owed := slices.BinarySearch(p.owed[topic], hashKey(e.Key)) // by an unfinished snapshot
-		if owed || !p.out.ownership.isForeign(topic, e) {
-			own = append(own, e)
-		}
-	}
-	state.Events, state.Outdated = own, 0
-	return state
-}
-
 // markUnknown commits a gap if a shared topic may have current values of the feed that the pull does
 // not know. Call it before a snapshot, whose items are claimed.
 func (ow *ownership) markUnknown(ctx context.Context, topic string, state State) (gapped bool, err error) {
@@ -108,35 +95,6 @@ func (ow *ownership) markUnknown(ctx context.Context, topic string, state State)
 	}
 	o.marked[topic] = true
 	return gapped, nil
-}
-
-// applySharedPart applies the snapshots of shared topics key by key, since they must not replace the
-// state. It returns the message's other outputs, and the shared topics whose items lack keys.
-func (p *pull) applySharedPart(ctx context.Context, outputs []Output) (rest []Output, unkeyed []string, err error) {
-	byKey := map[string]bool{}
-	for i := range outputs {
-		o := &outputs[i]
-		topic := p.scope.address(&o.Event)
-		switch {
-		case o.Kind == OutputSnapshot && topic != "" && p.noteSharing(ctx, topic):
-			byKey[topic] = true
-		case o.Kind == OutputItem && byKey[topic] && o.Event.Key == "" && string(o.Event.Data) != noItems:
-			delete(byKey, topic)
-			unkeyed = append(unkeyed, topic)
-		}
-	}
-	if len(byKey) == 0 {
-		return outputs, unkeyed, nil
-	}
-	var part []Output
-	for _, o := range outputs {
-		if (o.Kind == OutputSnapshot || o.Kind == OutputItem) && byKey[p.scope.address(&o.Event)] {
-			part = append(part, o)
-		} else {
-			rest = append(rest, o)
-		}
-	}
-	return rest, unkeyed, p.applyKeyedSnapshot(ctx, part)
 }
 
 // hasForeignKeys reports whether the state of a shared topic may have another feed's keys.

@@ -34,14 +34,6 @@ type pull struct {
 	pause   pause              // after the last failure
 	attempt continuity.Attempt // the last one
 
-	shared map[string]bool // by topic, whether another feed wrote to it at the last snapshot
-
-	journal Journal // nil = none
-	owed    Removals
-	unsaved bool // owed may differ from the journal
-
-	polls polls
-
 	interpreter Interpreter
 	ownCursor   bool // the program says where to resume, and the origin's ids do not
 	fetches     fetches
@@ -62,8 +54,6 @@ func (s *Source) newPull(topic string, urls []string, from *continuity.Machine, 
 		repair: s.newRepair(),
 		pause:  after,
 		scope:  scope{source: s, topic: topic, urls: urls, log: s.Logger.With("feed", s.Name), level: slog.LevelInfo, lag: new(lag)},
-		owed:   Removals{},
-		polls:  polls{restated: map[string]time.Time{}},
 	}
 	p.wireOutbound(from)
 	if s.Template != "" {

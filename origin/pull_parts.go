@@ -1,9 +1,17 @@
 package origin
 
-import "freshet/origin/internal/continuity"
+import (
+	"time"
+
+	"freshet/origin/internal/continuity"
+)
 
 // outbound has the parts from outputs to the Sink. Each knows only later ones.
 type outbound struct {
+	applier   applier
+	differ    differ
+	remover   remover
+	merger    merger
 	commits   committer
 	dedup     deduplicator
 	repairer  repairer
@@ -15,6 +23,24 @@ type outbound struct {
 
 func (p *pull) wireOutbound(from *continuity.Machine) {
 	s, out := p.source, &p.out
+	out.applier = applier{
+		source: s, scope: &p.scope, conn: &p.conn, caller: p.caller, repair: p.repair, bases: &p.bases, store: &out.store,
+		position: &out.position, gaps: &out.gaps, ownership: &out.ownership, repairer: &out.repairer, commits: &out.commits,
+		merger: &out.merger, remover: &out.remover, differ: &out.differ,
+	}
+	out.differ = differ{
+		source: s, scope: &p.scope, conn: &p.conn, keys: p.keys, repair: p.repair, bases: &p.bases, store: &out.store,
+		position: &out.position, gaps: &out.gaps, ownership: &out.ownership, repairer: &out.repairer, commits: &out.commits,
+		merger: &out.merger, polls: polls{restated: map[string]time.Time{}},
+	}
+	out.remover = remover{
+		source: s, scope: &p.scope, conn: &p.conn, store: &out.store, position: &out.position, gaps: &out.gaps,
+		ownership: &out.ownership, dedup: &out.dedup, commits: &out.commits, owed: Removals{},
+	}
+	out.merger = merger{
+		source: s, scope: &p.scope, conn: &p.conn, bases: &p.bases, store: &out.store, repairer: &out.repairer,
+		dedup: &out.dedup, commits: &out.commits,
+	}
 	out.commits = committer{
 		source: s, scope: &p.scope, conn: &p.conn, keys: p.keys, repair: p.repair, bases: &p.bases, store: &out.store,
 		position: &out.position, gaps: &out.gaps, ownership: &out.ownership, repairer: &out.repairer, dedup: &out.dedup,

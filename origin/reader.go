@@ -195,7 +195,7 @@ func (p *pull) awaitReadAndFollowUp(ctx, connection context.Context) {
 	}(p.conn.reader, p.conn.queue)
 	defer func() { <-done }()
 	for {
-		repairAt, repairErr := p.followRepair(ctx)
+		repairAt, repairErr := p.out.differ.followRepair(ctx)
 		resentAt, resentErr := p.out.commits.republishResent(ctx)
 		if err := cmp.Or(repairErr, resentErr); err != nil {
 			p.conn.disconnect(err)

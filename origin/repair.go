@@ -23,7 +23,7 @@ import (
 // meanwhile, and a successor finds the loss again. Since an origin may not repeat its own gap, a successor also
 // requests a response if a log has such a gap.
 //
-// This file has the order of those steps. repair_request.go gets a response, and repair_apply.go commits it.
+// This file has the order of those steps. repair_request.go gets a response, and diff_repair.go commits it.
 
 const (
 	repairWait = 2 * time.Second // how long the stream waits for a response
@@ -202,40 +202,6 @@ func (rp *repairer) awaitFirstResponse(ctx context.Context) {
 		r.lostAt = later(r.lostAt, rp.conn.openedAt)
 		rp.awaitResponse(ctx)
 	}
-}
-
-// followRepair does what is due between two batches. It returns when to call it again, unless a request
-// ends first; zero = never.
-func (p *pull) followRepair(ctx context.Context) (time.Time, error) {
-	r := p.repair
-	if !r.isPending() {
-		return time.Time{}, nil
-	}
-	select {
-	case result := <-r.requests.results:
-		p.out.repairer.takeResult(result)
-	default:
-	}
-	if r.response != nil && !p.precedesResponse() {
-		if err := p.applyResponse(ctx); err != nil {
-			return time.Time{}, err
-		}
-	}
-	if r.stage == deciding || r.stage == unmarked && r.response == nil { // a commit has failed, or a later loss has outdated the response
-		if err := p.out.repairer.markLost(ctx); err != nil {
-			return time.Time{}, err
-		}
-	}
-	return p.out.repairer.requestIfDue(ctx), nil
-}
-
-// precedesResponse reports whether the queue has messages to commit before the response. They would take
-// its values a step back. Patches and increments follow it, since they need its values.
-func (p *pull) precedesResponse() bool {
-	next, hasNext := p.conn.queue.Peek()
-	needsValues := p.bases.merging || p.source.passesChanges()
-	hasEarlier := hasNext && next.err == nil && !next.arrived.After(p.repair.response.arrived)
-	return hasEarlier && !needsValues
 }
 
 // markLost follows a gap that has outdated no value with an ordinary one.

@@ -64,7 +64,7 @@ func (p *pull) reportReconnect(ctx context.Context, loss continuity.Loss) error 
 	if loss != continuity.NoID && loss != continuity.Refused { // see beginTransform
 		p.bases.gap("")
 	}
-	err := p.reportResendable(ctx, p.scope.topic, p.out.position.holeHere(gapReason(loss)))
+	err := p.out.applier.reportResendable(ctx, p.scope.topic, p.out.position.holeHere(gapReason(loss)))
 	p.out.ownership.own.allMarked = err == nil && !p.repair.holdsPlace()
 	return err
 }

@@ -245,7 +245,7 @@ func (s *Source) RunFrom(ctx context.Context, from Bookmark) error {
 	p := s.newPull(s.Topic, s.URLs, s.start(ctx, s.Topic, from, continuity.Stored{}), pause{}, silence)
 	p.scope.lag = &s.lag
 	p.out.position.unproven = from.Cursor
-	p.loadJournal()
+	p.out.remover.loadJournal()
 	if from.Begun {
 		p.out.position.resumeEarlier()
 	}

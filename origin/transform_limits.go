@@ -36,7 +36,7 @@ func (p *pull) vetMessage(ctx context.Context, outputs []Output) (_ []Output, fi
 		} else if o.isPatch() && topic != "" {
 			before, ok := drafts[[2]string{topic, e.Key}]
 			if !ok {
-				old, _, err := p.baseOf(ctx, topic, e.Key)
+				old, _, err := p.out.merger.baseOf(ctx, topic, e.Key)
 				if err != nil {
 					return nil, false, err
 				}

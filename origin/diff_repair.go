@@ -10,85 +10,119 @@ import (
 	"freshet/origin/sse"
 )
 
+// followRepair does what is due between two batches. It returns when to call it again, unless a request
+// ends first; zero = never.
+func (df *differ) followRepair(ctx context.Context) (time.Time, error) {
+	r := df.repair
+	if !r.isPending() {
+		return time.Time{}, nil
+	}
+	select {
+	case result := <-r.requests.results:
+		df.repairer.takeResult(result)
+	default:
+	}
+	if r.response != nil && !df.precedesResponse() {
+		if err := df.applyResponse(ctx); err != nil {
+			return time.Time{}, err
+		}
+	}
+	if r.stage == deciding || r.stage == unmarked && r.response == nil { // a commit has failed, or a later loss has outdated the response
+		if err := df.repairer.markLost(ctx); err != nil {
+			return time.Time{}, err
+		}
+	}
+	return df.repairer.requestIfDue(ctx), nil
+}
+
+// precedesResponse reports whether the queue has messages to commit before the response. They would take
+// its values a step back. Patches and increments follow it, since they need its values.
+func (df *differ) precedesResponse() bool {
+	next, hasNext := df.conn.queue.Peek()
+	needsValues := df.bases.merging || df.source.passesChanges()
+	hasEarlier := hasNext && next.err == nil && !next.arrived.After(df.repair.response.arrived)
+	return hasEarlier && !needsValues
+}
+
 // applyResponse commits what differs between the response and the lost topics, as for a poll. The batch must be empty.
-func (p *pull) applyResponse(ctx context.Context) (err error) {
-	r := p.repair
+func (df *differ) applyResponse(ctx context.Context) (err error) {
+	r := df.repair
 	response := r.response
 	r.response, r.isApplying = nil, true
 	defer func() {
 		r.isApplying = false
-		p.out.commits.discard()
-		p.forgetPolls()
+		df.commits.discard()
+		df.forgetPolls()
 		if err != nil {
 			r.requests.want(r.lostAt)
 		}
 	}()
-	items, losses := p.itemsByTopic(ctx, response.outputs)
-	lossy, lacking := p.topicsOfLosses(ctx, losses)
-	if err := p.markLacking(ctx, lacking); err != nil {
+	items, losses := df.itemsByTopic(ctx, response.outputs)
+	lossy, lacking := df.topicsOfLosses(ctx, losses)
+	if err := df.markLacking(ctx, lacking); err != nil {
 		return err
 	}
 	topics := slices.Sorted(maps.Keys(items))
-	states, err := p.out.store.currentStates(ctx, topics)
+	states, err := df.store.currentStates(ctx, topics)
 	if err != nil {
 		return err
 	}
 	isWhole := len(lacking) == 0
 	var emptied []string // partial topics that have no key, and no event to say that they are complete
 	for i, topic := range topics {
-		isComplete, err := p.reconcileLost(ctx, topic, items[topic], states[i], lossy.has(topic), response.isTruncated)
+		isComplete, err := df.reconcileLost(ctx, topic, items[topic], states[i], lossy.has(topic), response.isTruncated)
 		if err != nil {
 			return err
 		}
 		isWhole = isWhole && isComplete
-		if states[i].Partial && isComplete && len(items[topic]) == 0 && !p.out.commits.batch.has(topic) && !p.scope.shares(ctx, topic) {
+		if states[i].Partial && isComplete && len(items[topic]) == 0 && !df.commits.batch.has(topic) && !df.scope.shares(ctx, topic) {
 			emptied = append(emptied, topic)
 		}
 	}
-	if err := p.out.commits.flushRefreshes(ctx); err != nil {
+	if err := df.commits.flushRefreshes(ctx); err != nil {
 		return err
 	}
-	if err := p.out.gaps.gapIn(ctx, emptied, hole{effect: completes}); err != nil {
+	if err := df.gaps.gapIn(ctx, emptied, hole{effect: completes}); err != nil {
 		return err
 	}
 	if r.lost.isAll && !response.isTruncated { // no topic that begins from now on lacks a value
-		if err := p.out.commits.caughtUp(ctx, backlogPause); err != nil {
+		if err := df.commits.caughtUp(ctx, backlogPause); err != nil {
 			return err
 		}
 	}
 	for i := range losses { // last, or the other items would make the state look complete
 		o := &losses[i]
-		if _, isMarked := lacking[p.scope.address(&o.Event)]; isMarked {
-			p.scope.noteSkipped(o.Err)
-		} else if err := p.out.commits.lose(ctx, &o.Event, o.Err); err != nil {
+		if _, isMarked := lacking[df.scope.address(&o.Event)]; isMarked {
+			df.scope.noteSkipped(o.Err)
+		} else if err := df.commits.lose(ctx, &o.Event, o.Err); err != nil {
 			return err
 		}
 	}
-	if err := p.publishWithheld(ctx); err != nil {
+	if err := df.merger.publishWithheld(ctx); err != nil {
 		return err
 	}
-	if err := p.out.commits.flushRefreshes(ctx); err != nil {
+	if err := df.commits.flushRefreshes(ctx); err != nil {
 		return err
 	}
-	p.explainResponse(response, losses, isWhole)
-	p.finishResponse(isWhole)
+	df.explainResponse(response, losses, isWhole)
+	df.finishResponse(isWhole)
 	r.partial = slices.Collect(maps.Keys(lacking))
 	return nil
 }
 
 // topicsOfLosses returns the topics that a response's lost items may belong to. lacking has those of them that
 // certainly lack a key, and that a later response can make complete again, with the reason.
-func (p *pull) topicsOfLosses(ctx context.Context, losses []Output) (lossy topicSet, lacking map[string]gapReason) {
+func (df *differ) topicsOfLosses(ctx context.Context, losses []Output) (lossy topicSet, lacking map[string]gapReason) {
 	lacking = map[string]gapReason{}
 	for i := range losses {
-		topic := p.scope.address(&losses[i].Event)
+		topic := df.scope.address(&losses[i].Event)
 		if topic == "" && losses[i].Event.Topic != "" { // it is no topic of the feed
 			continue
 		}
 		if !lossy.isAll {
 			lossy.add(topic)
 		}
-		if topic != "" && p.source.optional.gaps != nil && !p.scope.shares(ctx, topic) {
+		if topic != "" && df.source.optional.gaps != nil && !df.scope.shares(ctx, topic) {
 			lacking[topic] = gapReasonOf(losses[i].Err)
 		}
 	}
@@ -96,9 +130,9 @@ func (p *pull) topicsOfLosses(ctx context.Context, losses []Output) (lossy topic
 }
 
 // markLacking makes topics partial that are not. The mark of an ordinary gap would end with their other keys' updates.
-func (p *pull) markLacking(ctx context.Context, lacking map[string]gapReason) error {
+func (df *differ) markLacking(ctx context.Context, lacking map[string]gapReason) error {
 	topics := slices.Sorted(maps.Keys(lacking))
-	states, err := p.out.store.currentStates(ctx, topics)
+	states, err := df.store.currentStates(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -109,9 +143,9 @@ func (p *pull) markLacking(ctx context.Context, lacking map[string]gapReason) er
 		}
 	}
 	for reason, topics := range byReason {
-		h := p.out.position.holeHere(reason)
+		h := df.position.holeHere(reason)
 		h.effect = lacksKeys
-		if err := p.out.gaps.gapIn(ctx, topics, h); err != nil {
+		if err := df.gaps.gapIn(ctx, topics, h); err != nil {
 			return err
 		}
 	}
@@ -119,21 +153,21 @@ func (p *pull) markLacking(ctx context.Context, lacking map[string]gapReason) er
 }
 
 // explainResponse says what a committed response has left open.
-func (p *pull) explainResponse(response *response, losses []Output, isWhole bool) {
+func (df *differ) explainResponse(response *response, losses []Output, isWhole bool) {
 	var why error
 	switch {
 	case len(losses) > 0:
 		why = losses[0].Err
 	case response.isTruncated:
 		why = errTruncated
-		p.out.repairer.explainTruncated(isWhole)
+		df.repairer.explainTruncated(isWhole)
 	}
-	p.source.recordRepair(why)
+	df.source.recordRepair(why)
 }
 
 // finishResponse plans the next request. Unless the response has made the state whole, there is always one.
-func (p *pull) finishResponse(isWhole bool) {
-	r := p.repair
+func (df *differ) finishResponse(isWhole bool) {
+	r := df.repair
 	r.partial, r.blank = nil, nil
 	r.committed++
 	pause := recheckAfter
@@ -148,31 +182,31 @@ func (p *pull) finishResponse(isWhole bool) {
 		return
 	}
 	r.stage, r.dueAt = rechecking, r.beganAt.Add(pause)
-	p.out.position.save()
+	df.position.save()
 }
 
 // itemsByTopic returns a response's items for each lost topic, also for those that it omits, and its lost items.
-func (p *pull) itemsByTopic(ctx context.Context, outputs []Output) (items map[string][]sse.Event, losses []Output) {
-	r := p.repair
+func (df *differ) itemsByTopic(ctx context.Context, outputs []Output) (items map[string][]sse.Event, losses []Output) {
+	r := df.repair
 	items = map[string][]sse.Event{}
-	for _, topic := range slices.Concat(p.scope.storedTopics(ctx, true), r.partial, slices.Collect(maps.Keys(r.blank))) {
+	for _, topic := range slices.Concat(df.scope.storedTopics(ctx, true), r.partial, slices.Collect(maps.Keys(r.blank))) {
 		if r.lost.has(topic) {
 			items[topic] = nil
 		}
 	}
 	for i := range outputs {
 		o := &outputs[i]
-		topic := p.scope.address(&o.Event)
-		switch kind := p.scope.vet(o); {
+		topic := df.scope.address(&o.Event)
+		switch kind := df.scope.vet(o); {
 		case kind == OutputIgnored:
-			p.scope.drop(reasonOf(o.Err), o.Err)
+			df.scope.drop(reasonOf(o.Err), o.Err)
 		case kind == OutputLost && (topic == "" || r.lost.has(topic)):
 			losses = append(losses, *o)
 		case kind != OutputItem || o.Event.Remove:
 		case topic == "":
-			p.scope.drop(droppedAddress, foreignTopic(o.Event.Topic))
-		case p.source.skips(o.Event):
-			p.scope.drop(droppedSkipped, skipped(o.Event).Err)
+			df.scope.drop(droppedAddress, foreignTopic(o.Event.Topic))
+		case df.source.skips(o.Event):
+			df.scope.drop(droppedSkipped, skipped(o.Event).Err)
 		case r.lost.has(topic):
 			items[topic] = append(items[topic], o.Event)
 		}
@@ -183,15 +217,15 @@ func (p *pull) itemsByTopic(ctx context.Context, outputs []Output) (items map[st
 // reconcileLost adds one topic's differences to the batch. isComplete is false if the state has lost keys, and
 // cannot be restated because it lacks the stream's value of one, or if the response isLossy: it has lost an item.
 // It is also false if a truncated response leaves a mark.
-func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State, isLossy, isTruncated bool) (isComplete bool, err error) {
-	streamed, isShared := p.repair.streamed.of(topic), p.scope.shares(ctx, topic)
-	list, state, withheld := streamed.prevail(items, state, func(e sse.Event) bool { return isShared && p.out.ownership.isForeign(topic, e) })
+func (df *differ) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State, isLossy, isTruncated bool) (isComplete bool, err error) {
+	streamed, isShared := df.repair.streamed.of(topic), df.scope.shares(ctx, topic)
+	list, state, withheld := streamed.prevail(items, state, func(e sse.Event) bool { return isShared && df.ownership.isForeign(topic, e) })
 	for i := range list {
-		p.out.ownership.claim(topic, &list[i])
+		df.ownership.claim(topic, &list[i])
 	}
-	scope := pollScope{shared: p.source.SharedKeys && isShared}
+	scope := pollScope{shared: df.source.SharedKeys && isShared}
 	if scope.shared {
-		gapped, err := p.out.ownership.markUnknown(ctx, topic, state)
+		gapped, err := df.ownership.markUnknown(ctx, topic, state)
 		if err != nil {
 			return false, err
 		}
@@ -200,20 +234,20 @@ func (p *pull) reconcileLost(ctx context.Context, topic string, items []sse.Even
 		}
 	}
 	absent := streamed.countAbsent(items, list)
-	mayHaveExpired := p.source.keyTTL(topic) > 0 && len(list)+absent <= state.MaxKeys
+	mayHaveExpired := df.source.keyTTL(topic) > 0 && len(list)+absent <= state.MaxKeys
 	isComplete = !state.Partial || len(withheld) == 0 && (absent == 0 || mayHaveExpired)
 	var staysMarked bool
 	if isTruncated {
-		state, staysMarked = p.out.repairer.spareOmitted(ctx, topic, list, state)
+		state, staysMarked = df.repairer.spareOmitted(ctx, topic, list, state)
 	}
 	isComplete = isComplete && !isLossy && !staysMarked
-	awaitsSnapshot := p.source.passesChanges() && state.Outdated > 0 // restating would only repeat increments
+	awaitsSnapshot := df.source.passesChanges() && state.Outdated > 0 // restating would only repeat increments
 	state.Partial = state.Partial && isComplete && !awaitsSnapshot
 	if !isLossy { // otherwise the marks must stay
 		state = state.withoutOutdated(list)
 	}
-	p.reconcileKeys(topic, list, state, scope)
-	p.bases.load(topic, list, withheld, isTruncated)
+	df.reconcileKeys(topic, list, state, scope)
+	df.bases.load(topic, list, withheld, isTruncated)
 	return isComplete, nil
 }
 

@@ -28,41 +28,60 @@ type polls struct {
 	searched time.Time
 }
 
+// A differ commits what differs between the topics' state and a response: of a poll, or of the SnapshotURL.
+type differ struct {
+	source    *Source
+	scope     *scope
+	conn      *connState
+	keys      *plannedKeys
+	repair    *repair
+	bases     *bases
+	store     *stateReader
+	position  *position
+	gaps      *gapWriter
+	ownership *ownership
+	repairer  *repairer
+	commits   *committer
+	merger    *merger
+
+	polls polls
+}
+
 // reconcile commits the difference between the items of a poll and the state of the topics.
-func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScope) error {
+func (df *differ) reconcile(ctx context.Context, events []sse.Event, scope pollScope) error {
 	items := map[string][]sse.Event{}
-	for topic := range p.polls.previous {
+	for topic := range df.polls.previous {
 		items[topic] = nil
 	}
-	for _, topic := range slices.AppendSeq(slices.Clone(p.scope.constantTopics()), maps.Keys(scope.topics)) {
+	for _, topic := range slices.AppendSeq(slices.Clone(df.scope.constantTopics()), maps.Keys(scope.topics)) {
 		items[topic] = nil
 	}
-	if scope.whole && time.Since(p.polls.searched) >= searchEvery {
-		for _, topic := range p.scope.storedTopics(ctx, true) {
+	if scope.whole && time.Since(df.polls.searched) >= searchEvery {
+		for _, topic := range df.scope.storedTopics(ctx, true) {
 			items[topic] = nil
 		}
-		p.polls.searched = time.Now()
+		df.polls.searched = time.Now()
 	}
 	for _, e := range events {
-		if topic := p.scope.address(&e); topic != "" {
+		if topic := df.scope.address(&e); topic != "" {
 			items[topic] = append(items[topic], e)
 			if !e.Remove { // a removal counts once it is committed
-				p.out.ownership.claim(topic, &e)
+				df.ownership.claim(topic, &e)
 			}
 		} else {
-			p.scope.drop(droppedAddress, foreignTopic(e.Topic))
+			df.scope.drop(droppedAddress, foreignTopic(e.Topic))
 		}
 	}
 	topics := slices.Sorted(maps.Keys(items))
-	states, err := p.out.store.states(ctx, topics)
+	states, err := df.store.states(ctx, topics)
 	if err != nil {
 		return err
 	}
 	for i, topic := range topics {
-		mayShare := p.source.SharedKeys || p.keys != nil
-		scope.shared = mayShare && scope.isWhole(topic) && p.scope.shares(ctx, topic)
+		mayShare := df.source.SharedKeys || df.keys != nil
+		scope.shared = mayShare && scope.isWhole(topic) && df.scope.shares(ctx, topic)
 		if scope.shared {
-			gapped, err := p.out.ownership.markUnknown(ctx, topic, states[i])
+			gapped, err := df.ownership.markUnknown(ctx, topic, states[i])
 			if err != nil {
 				return err
 			}
@@ -71,39 +90,39 @@ func (p *pull) reconcile(ctx context.Context, events []sse.Event, scope pollScop
 			}
 		}
 		switch list := items[topic]; {
-		case p.source.Transform != nil || p.source.Updates != "":
-			p.reconcileChanges(topic, list, states[i], scope)
-		case p.source.Mapper == nil:
-			p.reconcileDocument(topic, list[0], states[i])
+		case df.source.Transform != nil || df.source.Updates != "":
+			df.reconcileChanges(topic, list, states[i], scope)
+		case df.source.Mapper == nil:
+			df.reconcileDocument(topic, list[0], states[i])
 		case len(list) > 0 && list[0].Key == "":
-			p.reconcileList(topic, list, states[i])
+			df.reconcileList(topic, list, states[i])
 		case scope.lossy:
-			p.reconcileKeys(topic, list, states[i], scope)
+			df.reconcileKeys(topic, list, states[i], scope)
 		default:
-			p.reconcileKeys(topic, list, states[i].withoutOutdated(list), scope)
+			df.reconcileKeys(topic, list, states[i].withoutOutdated(list), scope)
 		}
 	}
-	if err := p.flushWithRefreshes(ctx, items); err != nil {
+	if err := df.flushWithRefreshes(ctx, items); err != nil {
 		return err
 	}
 	for _, topic := range topics {
 		if len(items[topic]) == 0 {
 			delete(items, topic)
-			delete(p.polls.restated, topic)
-			delete(p.polls.rounds, topic)
-			p.out.store.forgetUnread(topic)
-			p.out.gaps.losses.forget(topic)
+			delete(df.polls.restated, topic)
+			delete(df.polls.rounds, topic)
+			df.store.forgetUnread(topic)
+			df.gaps.losses.forget(topic)
 		}
 	}
-	p.polls.previous = items
+	df.polls.previous = items
 	return nil
 }
 
 // forgetPolls makes the next comparison a first one.
-func (p *pull) forgetPolls() { p.polls = polls{restated: map[string]time.Time{}} }
+func (df *differ) forgetPolls() { df.polls = polls{restated: map[string]time.Time{}} }
 
 // allowRestating lifts restateEvery for a topic's next poll.
-func (p *pull) allowRestating(topic string) { delete(p.polls.restated, topic) }
+func (df *differ) allowRestating(topic string) { delete(df.polls.restated, topic) }
 
 // withoutOutdated omits the items' values from before a gap. They are then published again, which
 // makes the state complete.
@@ -120,28 +139,28 @@ func (s State) withoutOutdated(items []sse.Event) State {
 }
 
 // reconcileDocument publishes an unmapped response as a snapshot, if it has changed.
-func (p *pull) reconcileDocument(topic string, document sse.Event, state State) {
+func (df *differ) reconcileDocument(topic string, document sse.Event, state State) {
 	if !sameValue(state.values()[""], document) {
-		p.out.commits.addPolled(topic, document)
-		p.out.commits.batch.restate(topic, Restatement{Snapshot: true})
+		df.commits.addPolled(topic, document)
+		df.commits.batch.restate(topic, Restatement{Snapshot: true})
 	}
 }
 
 // reconcileList publishes the items without keys that the previous poll did not have.
-func (p *pull) reconcileList(topic string, items []sse.Event, state State) {
-	seen := p.polledBefore(topic, len(items), state)
+func (df *differ) reconcileList(topic string, items []sse.Event, state State) {
+	seen := df.polledBefore(topic, len(items), state)
 	for _, e := range items {
 		if !seen[string(wireForm(e))] {
-			p.out.commits.addPolled(topic, e)
+			df.commits.addPolled(topic, e)
 		}
 	}
 }
 
 // polledBefore returns the wire forms of the previous poll's items. A successor takes the topic's log
 // for that poll; for a single item, only the newest event.
-func (p *pull) polledBefore(topic string, items int, state State) map[string]bool {
-	previous := p.polls.previous[topic]
-	if p.polls.previous == nil {
+func (df *differ) polledBefore(topic string, items int, state State) map[string]bool {
+	previous := df.polls.previous[topic]
+	if df.polls.previous == nil {
 		if previous = slices.Collect(state.Log); items == 1 {
 			previous = previous[max(len(previous)-1, 0):]
 		}
@@ -154,15 +173,15 @@ func (p *pull) polledBefore(topic string, items int, state State) map[string]boo
 }
 
 // reconcileKeys publishes the keys that changed, and removes those that vanished.
-func (p *pull) reconcileKeys(topic string, items []sse.Event, state State, scope pollScope) {
+func (df *differ) reconcileKeys(topic string, items []sse.Event, state State, scope pollScope) {
 	last := make(map[string]int, len(items)) // of two items with one key, the later one counts
 	for i, e := range items {
 		if before, twice := last[e.Key]; twice && !sameValue(items[before], e) {
-			p.scope.drop(droppedDuplicate, fmt.Errorf("two items of one response have the key %q in %s, and only the later one is published: make event_key unique", e.Key, topic))
+			df.scope.drop(droppedDuplicate, fmt.Errorf("two items of one response have the key %q in %s, and only the later one is published: make event_key unique", e.Key, topic))
 		}
 		last[e.Key] = i
 	}
-	held, previous := state.values(), State{Events: p.polls.previous[topic]}.values()
+	held, previous := state.values(), State{Events: df.polls.previous[topic]}.values()
 	overflows := len(last) > state.MaxKeys
 	if state.Partial || overflows { // live subscribers still have the keys that the state has lost
 		for key, e := range previous {
@@ -176,10 +195,10 @@ func (p *pull) reconcileKeys(topic string, items []sse.Event, state State, scope
 	for key, e := range held {
 		_, listed := last[key]
 		_, own := previous[key]
-		own = own || p.out.ownership.own.has(topic, key)
-		isForeign := !own && (scope.shared || !p.source.produces(topic, e))
-		if p.keys != nil { // a response says nothing about the keys that its request lacked
-			isForeign = !p.keys.Expects(key)
+		own = own || df.ownership.own.has(topic, key)
+		isForeign := !own && (scope.shared || !df.source.produces(topic, e))
+		if df.keys != nil { // a response says nothing about the keys that its request lacked
+			isForeign = !df.keys.Expects(key)
 		}
 		if !listed && isForeign {
 			delete(held, key)
@@ -187,41 +206,41 @@ func (p *pull) reconcileKeys(topic string, items []sse.Event, state State, scope
 		}
 	}
 	if !state.Partial {
-		delete(p.polls.restated, topic)
+		delete(df.polls.restated, topic)
 	}
-	restate := state.Partial && !overflows && time.Since(p.polls.restated[topic]) >= restateEvery
+	restate := state.Partial && !overflows && time.Since(df.polls.restated[topic]) >= restateEvery
 	changes, _ := ringbuf.Reconciliation[sse.Event]{
 		Listed: items, Held: held, MaxKeys: state.MaxKeys, Restate: restate,
 		Key: func(e sse.Event) string { return e.Key }, Unchanged: sameValue, Removal: removal,
 	}.Events()
 	for _, e := range changes {
-		p.out.commits.addPolled(topic, e)
+		df.commits.addPolled(topic, e)
 	}
 	if state.Partial && len(last) == 0 && !shared {
-		p.restateEmpty(topic, state)
+		df.restateEmpty(topic, state)
 	} else if restate {
-		p.polls.restated[topic] = time.Now()
+		df.polls.restated[topic] = time.Now()
 		if !shared { // otherwise the lost keys may be another publisher's
-			p.out.commits.batch.restate(topic, Restatement{Keys: len(last)})
+			df.commits.batch.restate(topic, Restatement{Keys: len(last)})
 		}
 	}
 }
 
 // restateEmpty marks a state without keys as complete. The mark needs an event, so if no key has
 // just vanished, one from the log is removed again.
-func (p *pull) restateEmpty(topic string, state State) {
-	if !p.out.commits.batch.has(topic) {
+func (df *differ) restateEmpty(topic string, state State) {
+	if !df.commits.batch.has(topic) {
 		var newest sse.Event
 		for e := range state.Log {
 			if e.Key != "" {
 				newest = e
 			}
 		}
-		if newest.Key != "" && p.source.produces(topic, newest) {
-			p.out.commits.add(topic, removal(newest))
+		if newest.Key != "" && df.source.produces(topic, newest) {
+			df.commits.add(topic, removal(newest))
 		}
 	}
-	p.out.commits.batch.restate(topic, Restatement{Empty: true})
+	df.commits.batch.restate(topic, Restatement{Empty: true})
 }
 
 // produces reports whether the feed could have published an event. A Transform could have published any.

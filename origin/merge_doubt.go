@@ -26,24 +26,24 @@ func (b *batch) doubt(topic, key string) {
 // isBareChange reports whether an item would take the place of a snapshot's value that it only changes.
 // Without Updates, subscribers apply such items themselves. But the state of a shared topic keeps only
 // each key's newest event, so later subscribers lack the rest.
-func (p *pull) isBareChange(ctx context.Context, e *sse.Event) (bool, error) {
-	s := p.source
+func (mg *merger) isBareChange(ctx context.Context, e *sse.Event) (bool, error) {
+	s := mg.source
 	setsKey := e.Key != "" && !e.Remove
 	if !s.passesChanges() || !setsKey {
 		return false, nil
 	}
-	topic := p.scope.address(e)
+	topic := mg.scope.address(e)
 	if topic == "" || s.optional.doubts == nil {
 		return false, nil
 	}
-	shared, known := p.shared[topic]
+	shared, known := mg.shared[topic]
 	if !known {
-		shared = p.noteSharing(ctx, topic)
+		shared = mg.noteSharing(ctx, topic)
 	}
-	if !shared || p.conn.message.hasSnapshot {
+	if !shared || mg.conn.message.hasSnapshot {
 		return false, nil
 	}
-	whole, _, err := p.baseOf(ctx, topic, e.Key)
+	whole, _, err := mg.baseOf(ctx, topic, e.Key)
 	return whole.Outdated || lacksMember(whole.Data, e.Data), err
 }
 
@@ -53,13 +53,13 @@ func (s *Source) passesChanges() bool {
 }
 
 // noteSharing reports whether another feed writes to a topic, and remembers that for isBareChange.
-func (p *pull) noteSharing(ctx context.Context, topic string) bool {
-	if p.shared == nil || len(p.shared) == maxNamed {
-		p.shared = map[string]bool{}
+func (mg *merger) noteSharing(ctx context.Context, topic string) bool {
+	if mg.shared == nil || len(mg.shared) == maxNamed {
+		mg.shared = map[string]bool{}
 	}
-	shared := p.scope.shares(ctx, topic)
-	p.shared[topic] = shared
-	p.bases.active = p.bases.active || shared
+	shared := mg.scope.shares(ctx, topic)
+	mg.shared[topic] = shared
+	mg.bases.active = mg.bases.active || shared
 	return shared
 }
 

@@ -30,11 +30,11 @@ type refreshRound struct {
 // lastListed returns, by hashKey, the values of keys that may have expired since the origin last listed them.
 // previous has the items of the previous poll. A successor takes the topic's log instead, in which an expiry
 // has the key's last value.
-func (p *pull) lastListed(topic string, previous map[uint64]sse.Event, state State) map[uint64]sse.Event {
-	if p.source.Updates == "" || p.source.keyTTL(topic) == 0 {
+func (df *differ) lastListed(topic string, previous map[uint64]sse.Event, state State) map[uint64]sse.Event {
+	if df.source.Updates == "" || df.source.keyTTL(topic) == 0 {
 		return nil
 	}
-	if p.polls.previous == nil {
+	if df.polls.previous == nil {
 		return byKeyHash(slices.Collect(state.Log))
 	}
 	listed := maps.Clone(previous)
@@ -43,45 +43,45 @@ func (p *pull) lastListed(topic string, previous map[uint64]sse.Event, state Sta
 }
 
 // flushWithRefreshes commits a poll's changes, and then those of its other items that are due.
-func (p *pull) flushWithRefreshes(ctx context.Context, items map[string][]sse.Event) error {
+func (df *differ) flushWithRefreshes(ctx context.Context, items map[string][]sse.Event) error {
 	due := map[string][]sse.Event{}
 	for topic, listed := range items {
-		if p.source.Updates != "" && len(listed) > 0 {
-			due[topic] = p.dueForRefresh(topic, listed)
+		if df.source.Updates != "" && len(listed) > 0 {
+			due[topic] = df.dueForRefresh(topic, listed)
 		}
 	}
-	err := p.out.commits.flush(ctx)
+	err := df.commits.flush(ctx)
 	if err == nil {
 		for topic, events := range due {
 			for _, e := range events {
-				p.out.commits.add(topic, e)
+				df.commits.add(topic, e)
 			}
 		}
-		err = p.out.commits.flushRefreshes(ctx)
+		err = df.commits.flushRefreshes(ctx)
 	}
 	if err != nil {
-		p.polls.rounds = nil
+		df.polls.rounds = nil
 	}
 	return err
 }
 
 // dueForRefresh returns the items that the batch lacks, and that were not published in the topic's
 // current round. It counts them as published.
-func (p *pull) dueForRefresh(topic string, items []sse.Event) (due []sse.Event) {
-	ttl := p.source.keyTTL(topic)
+func (df *differ) dueForRefresh(topic string, items []sse.Event) (due []sse.Event) {
+	ttl := df.source.keyTTL(topic)
 	if ttl == 0 {
 		return nil
 	}
-	round := p.polls.rounds[topic]
+	round := df.polls.rounds[topic]
 	if time.Since(round.began) >= ttl/refreshesPerTTL {
 		round = refreshRound{time.Now(), map[string]bool{}}
 	}
-	if p.polls.rounds == nil {
-		p.polls.rounds = map[string]refreshRound{}
+	if df.polls.rounds == nil {
+		df.polls.rounds = map[string]refreshRound{}
 	}
-	p.polls.rounds[topic] = round
-	if p.out.commits.batch.has(topic) {
-		for _, e := range p.out.commits.batch.groups[p.out.commits.batch.index[topic]].events {
+	df.polls.rounds[topic] = round
+	if df.commits.batch.has(topic) {
+		for _, e := range df.commits.batch.groups[df.commits.batch.index[topic]].events {
 			round.keys[e.Key] = true
 		}
 	}
