@@ -10,48 +10,6 @@ import (
 	"freshet/origin/sse"
 )
 
-// receive takes one message from the transport to the batch. After an error the caller must
-// reconnect.
-func (p *pull) receive(ctx context.Context, m *sse.Event) error {
-	clear(p.outputs)
-	p.caller.session.Accepted()
-	if observe := p.source.Observe; observe != nil && !m.Control() {
-		observe(*m)
-	}
-	p.conn.message = messageState{isResumeEvent: m.ID != "" && m.ID == p.conn.resumedFrom}
-	if p.source.EventTime != nil {
-		p.conn.message.untimed = m.Data
-	}
-	p.outputs = p.withoutUnsubscribed(p.interpret(ctx, p.outputs[:0], m))
-	p.conn.message.isTruncated = p.isTruncatedPoll()
-	if err := p.checkID(ctx, m, p.outputs); err != nil {
-		return err
-	}
-	if p.fetches.failure != nil {
-		return p.applyFailedFetch(ctx, p.outputs)
-	}
-	outputs, fits := p.outputs, false
-	defer func() { p.record(m, outputs) }()
-	if p.conn.message.isInterpreted {
-		vetted, isWhole, err := p.vetMessage(ctx, outputs)
-		if err != nil {
-			return err
-		}
-		outputs, fits = vetted, isWhole
-	}
-	p.out.commits.noteResentSnapshot(ctx, outputs)
-	if err := p.out.applier.apply(ctx, outputs); err != nil {
-		return err
-	}
-	if err := p.out.merger.publishWithheld(ctx); err != nil {
-		return err
-	}
-	if p.bases.trim(); fits {
-		p.interpreter.Commit()
-	}
-	return nil
-}
-
 // An applier lets outputs take effect. Its methods recurse: a snapshot consists of outputs, and a gap among outputs
 // may have earlier snapshots applied again.
 type applier struct {

@@ -4,25 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
-
-	"freshet/origin/sse"
 )
-
-// noItems is the data of an empty snapshot.
-const noItems = "[]"
-
-// emptySnapshot returns events for a snapshot without items, which must still clear the state. With
-// Updates they have no data, and are not published.
-func (p *pull) emptySnapshot(kind string) (events []sse.Event) {
-	var data []byte
-	if p.source.Updates == "" {
-		data = []byte(noItems)
-	}
-	for _, topic := range p.scope.constantTopics() {
-		events = append(events, sse.Event{Topic: topic, Type: kind, Data: data})
-	}
-	return events
-}
 
 // applySnapshot commits a message that replaces the state of some topics. Live subscribers then
 // get a removal for each key that it has displaced. Those keys are found by reading the state

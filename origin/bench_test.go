@@ -164,8 +164,8 @@ func BenchmarkSource(b *testing.B) {
 			b.Fatal(err)
 		}
 		p.conn.reader = readerOf(body)
-		stop := p.startReading(b.Context())
-		if err := p.read(b.Context(), b.Context(), nil, false); err != io.EOF || sink.n != n {
+		stop := p.in.loop.startReading(b.Context())
+		if err := p.in.loop.read(b.Context(), b.Context(), nil, false); err != io.EOF || sink.n != n {
 			b.Fatal(err, sink.n)
 		}
 		stop()

@@ -12,23 +12,6 @@ import (
 // errTopicEnded says that the only topic of a pull has ended here.
 var errTopicEnded = errors.New("the topic has ended here")
 
-// begin is called when a connection is made.
-func (p *pull) begin(ctx context.Context, resumed bool) error {
-	p.opener.everOpen = true
-	p.out.dedup.beginOverlap(resumed)
-	p.out.commits.beginCommits()
-	p.out.gaps.losses.beginConnection()
-	if err := p.out.remover.resumeRemovals(ctx); err != nil {
-		return err
-	}
-	if err := p.checkOpening(ctx, resumed); err != nil {
-		return err
-	}
-	p.out.repairer.awaitFirstResponse(ctx)
-	p.noteAccepted()
-	return nil
-}
-
 // deliver adds an event to the batch. original is its data before any merging. After an error the caller must reconnect.
 func (cm *committer) deliver(ctx context.Context, topic string, e *sse.Event, original []byte) error {
 	if loss := cm.position.continuity.Event(); loss != continuity.None {

@@ -107,20 +107,33 @@ func (k *plannedKeys) use(connection context.Context, disconnect context.CancelC
 	return func() { k.conn.ctx = nil }
 }
 
+// A keyPlanner keeps the subscriptions and the topic's state in line with the KeyPlan.
+type keyPlanner struct {
+	source   *Source
+	scope    *scope
+	conn     *connState
+	caller   *caller
+	keys     *plannedKeys
+	store    *stateReader
+	position *position
+	commits  *committer
+	differ   *differ
+}
+
 // followPlan does all that is due: it reads the plan, sends messages, and repairs the topic's state.
-func (p *pull) followPlan(ctx context.Context) error {
-	if err := p.readPlan(ctx); err != nil {
+func (kp *keyPlanner) followPlan(ctx context.Context) error {
+	if err := kp.readPlan(ctx); err != nil {
 		return err
 	}
-	sendErr := p.sendSubscriptions() // first, since the state can take a while to read
-	p.reportKeys()
-	return errors.Join(sendErr, p.repairState(ctx))
+	sendErr := kp.sendSubscriptions() // first, since the state can take a while to read
+	kp.reportKeys()
+	return errors.Join(sendErr, kp.repairState(ctx))
 }
 
 // followPlanWhileWaiting lets a failure end the connection. Without one, it is only tried again.
-func (p *pull) followPlanWhileWaiting(ctx context.Context) {
-	if err := p.followPlan(ctx); err != nil && p.keys.conn.ctx != nil {
-		p.keys.conn.disconnect(err)
+func (kp *keyPlanner) followPlanWhileWaiting(ctx context.Context) {
+	if err := kp.followPlan(ctx); err != nil && kp.keys.conn.ctx != nil {
+		kp.keys.conn.disconnect(err)
 	}
 }
 
@@ -143,17 +156,17 @@ func (k *plannedKeys) await(ctx context.Context, done <-chan struct{}, until tim
 }
 
 // sleep waits between two attempts. The first key of a KeyPlan ends the wait.
-func (p *pull) sleep(ctx context.Context, wait time.Duration) error {
-	if p.keys == nil {
+func (kp *keyPlanner) sleep(ctx context.Context, wait time.Duration) error {
+	if kp.keys == nil {
 		return sleep(ctx, wait)
 	}
 	for until := time.Now().Add(wait); time.Now().Before(until); {
-		wasIdle := p.keys.isIdle()
-		p.followPlanWhileWaiting(ctx)
-		if wasIdle && !p.keys.isIdle() {
+		wasIdle := kp.keys.isIdle()
+		kp.followPlanWhileWaiting(ctx)
+		if wasIdle && !kp.keys.isIdle() {
 			return nil
 		}
-		if p.keys.await(ctx, nil, until) {
+		if kp.keys.await(ctx, nil, until) {
 			return context.Cause(ctx)
 		}
 	}
@@ -161,12 +174,12 @@ func (p *pull) sleep(ctx context.Context, wait time.Duration) error {
 }
 
 // readPlan takes the newest plan.
-func (p *pull) readPlan(ctx context.Context) error {
-	k := p.keys
+func (kp *keyPlanner) readPlan(ctx context.Context) error {
+	k := kp.keys
 	if k.current != nil && k.current.Err() == nil {
 		return nil
 	}
-	wanted, keep, current, err := p.source.KeyPlan.Keys(ctx)
+	wanted, keep, current, err := kp.source.KeyPlan.Keys(ctx)
 	if err != nil {
 		k.changed = nil
 		k.PostponeCompare(time.Now().Add(repairRetry))
@@ -175,26 +188,26 @@ func (p *pull) readPlan(ctx context.Context) error {
 	wasIdle := k.isIdle()
 	k.current, k.changed, k.wanted = current, current.Done(), wanted
 	k.Want(time.Now(), wanted, keep)
-	p.scope.health.ExpectEvents(k.WantsKeys())
+	kp.scope.health.ExpectEvents(k.WantsKeys())
 	if k.IsIdle() != wasIdle {
-		p.scope.health.SetIdle(k.IsIdle())
-		p.scope.countOpen(k.IsIdle() || k.conn.ctx != nil)
+		kp.scope.health.SetIdle(k.IsIdle())
+		kp.scope.countOpen(k.IsIdle() || k.conn.ctx != nil)
 	}
 	return nil
 }
 
-func (p *pull) sendSubscriptions() error {
-	k := p.keys
+func (kp *keyPlanner) sendSubscriptions() error {
+	k := kp.keys
 	for k.canSend() {
-		m, ok := k.socket.NextMessage(time.Now(), p.conn.message.isFetching)
+		m, ok := k.socket.NextMessage(time.Now(), kp.conn.message.isFetching)
 		if !ok {
 			break
 		}
-		if err := p.conn.send(k.conn.ctx, m.Text); err != nil {
+		if err := kp.conn.send(k.conn.ctx, m.Text); err != nil {
 			return fmt.Errorf("demand: %w", err)
 		}
 		k.conn.hasAsked = true
-		if plan := p.source.optional.messages; plan != nil {
+		if plan := kp.source.optional.messages; plan != nil {
 			plan.Sent(m.Text, m.Subscribes)
 		}
 	}
@@ -202,9 +215,9 @@ func (p *pull) sendSubscriptions() error {
 }
 
 // reportKeys tells the KeyPlan what is subscribed.
-func (p *pull) reportKeys() {
-	plan := p.source.KeyPlan
-	if all, withValue, ok := p.keys.Subscribed(); ok {
+func (kp *keyPlanner) reportKeys() {
+	plan := kp.source.KeyPlan
+	if all, withValue, ok := kp.keys.Subscribed(); ok {
 		plan.Subscribed(all)
 		for _, key := range withValue {
 			plan.HasValue(key, true)
@@ -213,77 +226,38 @@ func (p *pull) reportKeys() {
 }
 
 // beginKeys is called before each connection. For a poll it waits until one is due.
-func (p *pull) beginKeys(ctx context.Context) error {
+func (kp *keyPlanner) beginKeys(ctx context.Context) error {
 	switch {
-	case p.keys == nil:
+	case kp.keys == nil:
 		return nil
-	case p.source.can.Poll > 0:
-		return p.awaitPoll(ctx, ctx, nil)
+	case kp.source.can.Poll > 0:
+		return kp.awaitPoll(ctx, ctx, nil)
 	}
-	return p.followPlan(ctx)
+	return kp.followPlan(ctx)
 }
 
 // endKeys is called after each connection, and each attempt.
-func (p *pull) endKeys() {
-	k := p.keys
+func (kp *keyPlanner) endKeys() {
+	k := kp.keys
 	if k == nil {
 		return
 	}
-	p.out.commits.discard() // what a failed connection has left
-	if p.source.can.Poll == 0 && !k.conn.hasAsked {
-		p.caller.session.Unused()
+	kp.commits.discard() // what a failed connection has left
+	if kp.source.can.Poll == 0 && !k.conn.hasAsked {
+		kp.caller.session.Unused()
 	}
 	if k.socket != nil && k.socket.IsConnected() {
 		k.missedNone = k.isIdle() && !k.hasKeyless
 	}
 	k.conn = keyConn{}
 	k.Disconnected(time.Now())
-	p.reportKeys()
-}
-
-// awaitReadWithKeys is awaitRead for a feed with a KeyPlan.
-func (p *pull) awaitReadWithKeys(ctx, connection context.Context) {
-	k, r := p.keys, &p.conn.reader
-	if p.source.can.Poll > 0 {
-		put(p.conn.queue, p.readPoll(ctx, connection))
-		return
-	}
-	if !r.hasSteps && !k.socket.IsConnected() {
-		k.socket.Connected(time.Now())
-	}
-	if k.socket.IsConnected() && r.duplex == nil && r.ahead == nil {
-		put(p.conn.queue, p.readUntilDue(ctx, connection))
-		return
-	}
-	p.awaitReadInCall(ctx, connection)
-}
-
-// readUntilDue is for a Reader that takes one call at a time. It returns no messages when followPlan
-// has something to do.
-func (p *pull) readUntilDue(ctx, connection context.Context) (result read) {
-	if err := p.followPlan(ctx); err != nil {
-		return failedRead(err, p.conn.reader.readerState)
-	}
-	defer p.saveWait()
-	waiting, interrupt := context.WithCancelCause(connection)
-	done := make(chan struct{})
-	go func(r reader) {
-		defer close(done)
-		result = r.read(waiting)
-	}(p.conn.reader)
-	p.keys.await(ctx, done, time.Time{})
-	interrupt(errInterrupted)
-	<-done
-	if errors.Is(result.err, errInterrupted) && connection.Err() == nil {
-		result.messages, result.err = nil, nil
-	}
-	return result
+	kp.reportKeys()
 }
 
 // withoutUnsubscribed drops the items of keys that are not subscribed, such as a late message for a
 // released key.
-func (p *pull) withoutUnsubscribed(outputs []Output) []Output {
-	if p.keys == nil {
+func (kp *keyPlanner) withoutUnsubscribed(outputs []Output) []Output {
+	if kp.keys == nil {
 		return outputs
 	}
 	return slices.DeleteFunc(outputs, func(o Output) bool {
@@ -292,16 +266,53 @@ func (p *pull) withoutUnsubscribed(outputs []Output) []Output {
 			return false
 		}
 		if e.Key == "" {
-			p.keys.hasKeyless = true
+			kp.keys.hasKeyless = true
 			return false
 		}
-		isExpected, changed := p.keys.Received(time.Now, e.Key, !e.Remove)
+		isExpected, changed := kp.keys.Received(time.Now, e.Key, !e.Remove)
 		if !isExpected {
-			p.scope.drop(droppedUnwanted, fmt.Errorf("the key %.256q: %w", e.Key, errUnwanted))
+			kp.scope.drop(droppedUnwanted, fmt.Errorf("the key %.256q: %w", e.Key, errUnwanted))
 		}
 		if changed {
-			p.source.KeyPlan.HasValue(e.Key, !e.Remove)
+			kp.source.KeyPlan.HasValue(e.Key, !e.Remove)
 		}
 		return !isExpected
 	})
+}
+
+// awaitPoll waits until a poll is due, and gives the caller its keys. poll is nil before the first of a
+// connection.
+func (kp *keyPlanner) awaitPoll(ctx, connection context.Context, poll *poller) error {
+	for {
+		if err := kp.followPlan(ctx); err != nil {
+			return err
+		}
+		var keys []string
+		lookAt := kp.caller.advised
+		if !time.Now().Before(lookAt) {
+			keys, lookAt = kp.keys.poll.NextPoll(time.Now())
+		}
+		if len(keys) > 0 {
+			if poll != nil {
+				poll.due = time.Now()
+			}
+			if poll != nil && !slices.Equal(keys, kp.caller.keys) {
+				poll.response, poll.tag = nil, "" // a 204 must not bring back the values of other keys
+			}
+			kp.caller.keys = keys
+			return nil
+		}
+		kp.scope.lag.rest()
+		if kp.keys.await(connection, nil, lookAt) {
+			return context.Cause(connection)
+		}
+	}
+}
+
+// askedKeys returns the keys that the last attempt was for.
+func (kp *keyPlanner) askedKeys() []string {
+	if kp.keys != nil && kp.keys.socket != nil {
+		return kp.keys.wanted
+	}
+	return kp.caller.keys
 }

@@ -14,8 +14,8 @@ import (
 const repairRetry = time.Second
 
 // repairState compares the topic's state with the plan, if that is due, and commits the difference.
-func (p *pull) repairState(ctx context.Context) (err error) {
-	k := p.keys
+func (kp *keyPlanner) repairState(ctx context.Context) (err error) {
+	k := kp.keys
 	if time.Now().Before(k.CompareAt()) {
 		return nil
 	}
@@ -24,31 +24,31 @@ func (p *pull) repairState(ctx context.Context) (err error) {
 			k.PostponeCompare(time.Now().Add(repairRetry))
 		}
 	}()
-	state, err := p.stateToRepair(ctx)
+	state, err := kp.stateToRepair(ctx)
 	if err != nil {
 		return err
 	}
 	values := state.values()
-	repairs := k.Compare(time.Now(), p.summary(ctx, state, values))
+	repairs := k.Compare(time.Now(), kp.summary(ctx, state, values))
 	for _, key := range repairs.Lost {
-		p.source.KeyPlan.HasValue(key, false)
+		kp.source.KeyPlan.HasValue(key, false)
 	}
 	for _, key := range repairs.Remove {
 		e := values[key]
-		p.out.commits.add(p.scope.topic, removal(sse.Event{Type: e.Type, Key: key, Data: e.Data}))
-		p.out.differ.allowRestating(p.scope.topic) // the other keys may fit now
+		kp.commits.add(kp.scope.topic, removal(sse.Event{Type: e.Type, Key: key, Data: e.Data}))
+		kp.differ.allowRestating(kp.scope.topic) // the other keys may fit now
 	}
 	if repairs.Completes && len(repairs.Repeat) == 0 {
-		p.out.differ.restateEmpty(p.scope.topic, state)
+		kp.differ.restateEmpty(kp.scope.topic, state)
 	}
 	for _, key := range repairs.Repeat {
 		e := values[key]
-		p.out.commits.add(p.scope.topic, sse.Event{Type: e.Type, Key: key, Data: e.Data})
+		kp.commits.add(kp.scope.topic, sse.Event{Type: e.Type, Key: key, Data: e.Data})
 	}
 	if repairs.Completes && len(repairs.Repeat) > 0 {
-		p.out.commits.batch.restate(p.scope.topic, Restatement{Keys: len(repairs.Repeat)})
+		kp.commits.batch.restate(kp.scope.topic, Restatement{Keys: len(repairs.Repeat)})
 	}
-	err = p.out.commits.flushRefreshes(ctx)
+	err = kp.commits.flushRefreshes(ctx)
 	if err == nil {
 		k.Repaired()
 		k.hasCompared = true
@@ -57,14 +57,14 @@ func (p *pull) repairState(ctx context.Context) (err error) {
 }
 
 // stateToRepair returns the topic's state. The first time, it includes all that a predecessor has committed.
-func (p *pull) stateToRepair(ctx context.Context) (State, error) {
-	if !p.keys.hasCompared {
-		return p.out.store.currentState(ctx, p.scope.topic)
+func (kp *keyPlanner) stateToRepair(ctx context.Context) (State, error) {
+	if !kp.keys.hasCompared {
+		return kp.store.currentState(ctx, kp.scope.topic)
 	}
-	if newest, _ := p.source.newest(p.scope.topic); newest == "" && !p.out.position.begun { // reading would open an empty log
+	if newest, _ := kp.source.newest(kp.scope.topic); newest == "" && !kp.position.begun { // reading would open an empty log
 		return State{}, nil
 	}
-	states, err := p.out.store.states(ctx, []string{p.scope.topic})
+	states, err := kp.store.states(ctx, []string{kp.scope.topic})
 	if err != nil {
 		return State{}, err
 	}
@@ -72,10 +72,10 @@ func (p *pull) stateToRepair(ctx context.Context) (State, error) {
 }
 
 // summary describes a state for the Reconciler.
-func (p *pull) summary(ctx context.Context, state State, values map[string]sse.Event) reconciler.State {
+func (kp *keyPlanner) summary(ctx context.Context, state State, values map[string]sse.Event) reconciler.State {
 	s := reconciler.State{Values: make(map[string]reconciler.Held, len(values)), Partial: state.Partial}
-	keepsChanges := p.source.Snapshot != "" && p.source.Updates == "" // so its newest events are not the whole state
-	s.IsShared = state.Partial && (keepsChanges || p.scope.shares(ctx, p.scope.topic))
+	keepsChanges := kp.source.Snapshot != "" && kp.source.Updates == "" // so its newest events are not the whole state
+	s.IsShared = state.Partial && (keepsChanges || kp.scope.shares(ctx, kp.scope.topic))
 	for key := range values {
 		s.Values[key] = reconciler.Held{}
 	}

@@ -1,10 +1,12 @@
 package origin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net/url"
 	"slices"
 	"sync"
@@ -12,7 +14,6 @@ import (
 
 	"freshet/origin/internal/continuity"
 	"freshet/origin/internal/health"
-	"freshet/origin/sse"
 )
 
 // A pull keeps one stream of a feed open: it connects, has its parts deliver the events, and after a failure
@@ -27,22 +28,13 @@ type pull struct {
 	repair *repair
 	bases  bases
 
+	in  inbound
 	out outbound
 
 	opener  opener
 	nextURL int                // index of the URL in use, or to try next
 	pause   pause              // after the last failure
 	attempt continuity.Attempt // the last one
-
-	interpreter Interpreter
-	ownCursor   bool // the program says where to resume, and the origin's ids do not
-	fetches     fetches
-	mapped      []sse.Event // a buffer for the current message
-	dropped     []Output    // likewise
-
-	searched bool // inheritTopics has run
-
-	outputs []Output // a buffer for the current message
 }
 
 // newPull returns a pull whose first attempt follows a pause. silence has passed of its EventTimeout.
@@ -56,6 +48,7 @@ func (s *Source) newPull(topic string, urls []string, from *continuity.Machine, 
 		scope:  scope{source: s, topic: topic, urls: urls, log: s.Logger.With("feed", s.Name), level: slog.LevelInfo, lag: new(lag)},
 	}
 	p.wireOutbound(from)
+	p.wireInbound()
 	if s.Template != "" {
 		p.scope.level, p.scope.log = slog.LevelDebug, p.scope.log.With("topic", topic)
 	}
@@ -66,7 +59,7 @@ func (s *Source) newPull(topic string, urls []string, from *continuity.Machine, 
 	p.bases.merging = s.mergesAll()
 	if s.Transform != nil {
 		p.bases.merging, _ = s.Transform.Uses()
-		p.ownCursor = !s.transport.Capabilities().Resume
+		p.in.translator.ownCursor = !s.transport.Capabilities().Resume
 	}
 	p.bases.active = p.bases.merging
 	rules := health.Rules{Idle: s.IdleTimeout, Event: s.EventTimeout, Unmapped: s.UnmappedTimeout, Poll: s.can.Poll, URLs: len(urls)}
@@ -96,7 +89,7 @@ func (p *pull) run(ctx context.Context) error {
 		err := p.stream(ctx)
 		if ctx.Err() == nil || !errors.Is(err, context.Cause(ctx)) && !errors.Is(err, ctx.Err()) { // else the attempt has not failed
 			p.caller.failed(err)
-			p.saveWait()
+			p.in.waiter.saveWait()
 		}
 		if p.blameKeys(err) {
 			p.release(client, false)
@@ -104,7 +97,7 @@ func (p *pull) run(ctx context.Context) error {
 			continue
 		}
 		verdict, cause := p.judge(err)
-		p.endKeys()
+		p.in.planner.endKeys()
 		p.scope.countOpen(p.keys.isIdle())
 		var served bool
 		p.nextURL, wait, served = p.scope.health.Ended(err)
@@ -212,7 +205,7 @@ func reason(err error) error {
 func (p *pull) stream(ctx context.Context) (err error) {
 	p.caller.url, p.attempt = p.url(), continuity.Attempt{URL: p.nextURL}
 	p.conn = connState{}
-	if err := p.beginKeys(ctx); err != nil {
+	if err := p.in.planner.beginKeys(ctx); err != nil {
 		return err
 	}
 	p.scope.lag.connecting()
@@ -226,8 +219,8 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	defer disconnect(nil)
 	var r Reader
 	defer func() { p.attempt = p.describeAttempt(began, resume != "", r, err) }()
-	p.call(ctx, func(c *caller) { r, err = c.dial(connection) })
-	p.noteRequest()
+	p.in.waiter.call(ctx, func(c *caller) { r, err = c.dial(connection) })
+	p.in.translator.noteRequest()
 	if err != nil {
 		if ctx.Err() == nil {
 			metrics.attempt(err)
@@ -244,19 +237,19 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	defer p.keys.use(connection, disconnect)()
 	p.scope.log.Log(ctx, p.scope.level, "feed open", "resume", resume)
 
-	stopReading := sync.OnceFunc(p.startReading(connection))
+	stopReading := sync.OnceFunc(p.in.loop.startReading(connection))
 	defer stopReading()
 	wasOpen := p.opener.everOpen
 	if err := p.begin(ctx, resume != ""); err != nil {
 		return err
 	}
-	p.beginTransform(ctx, resume != "")
+	p.in.translator.beginTransform(ctx, resume != "")
 	opening, whenUp := p.newOpening(resume != "")
 	p.scope.health.Connected(disconnect, whenUp)
 	if _, isHTTP := p.source.transport.(HTTPStream); isHTTP {
 		p.scope.health.Awaited(awaited)
 	}
-	err = p.read(ctx, connection, opening, resume != "" && p.source.can.Resume)
+	err = p.in.loop.read(ctx, connection, opening, resume != "" && p.source.can.Resume)
 	stopReading()
 	if isInterrupted := opening.finish(err, p.opener.wasCutShort); isInterrupted {
 		p.opener.wasCutShort, p.opener.everOpen = true, wasOpen
@@ -273,36 +266,54 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	return err
 }
 
-// call runs a function that waits for the origin. With a KeyPlan, or while gaps are owed, it does so on another
-// goroutine, and sees to those meanwhile. So wait must not use the pull, and with a KeyPlan the batch must be empty.
-func (p *pull) call(ctx context.Context, wait func(*caller)) {
-	defer p.saveWait()
-	if p.keys == nil && !p.out.gaps.owesGaps() {
-		wait(p.caller)
-		return
+// checkEnd is for a topic that has ended while nobody pulled it. If the origin was not asked for a replay, the
+// topic's last events may be missing.
+func (p *pull) checkEnd(ctx context.Context) error {
+	if !p.opener.awaitsReplay || p.out.position.newest == "" {
+		return nil
 	}
-	done := make(chan struct{})
-	go func(c *caller) {
-		defer close(done)
-		wait(c)
-	}(p.caller)
-	for isOver := false; !isOver; {
-		until := p.out.gaps.repeatGapsIfDue(ctx)
-		if p.keys != nil {
-			p.followPlanWhileWaiting(ctx)
-			isOver = p.keys.await(ctx, done, until)
-		} else {
-			isOver = until.IsZero() || isDoneBy(done, until)
-		}
+	if loss := cmp.Or(p.out.position.continuity.Opened(""), p.out.position.continuity.Event()); loss != continuity.None {
+		return p.out.gaps.gap(ctx, p.scope.topic, p.out.position.holeHere(gapReason(loss)))
 	}
-	<-done
+	return nil
 }
 
-func isDoneBy(done <-chan struct{}, until time.Time) bool {
-	select {
-	case <-done:
-		return true
-	case <-time.After(time.Until(until)):
-		return false
+// begin is called when a connection is made.
+func (p *pull) begin(ctx context.Context, resumed bool) error {
+	p.opener.everOpen = true
+	p.out.dedup.beginOverlap(resumed)
+	p.out.commits.beginCommits()
+	p.out.gaps.losses.beginConnection()
+	if err := p.out.remover.resumeRemovals(ctx); err != nil {
+		return err
+	}
+	if err := p.in.resumer.checkOpening(ctx, resumed); err != nil {
+		return err
+	}
+	p.out.repairer.awaitFirstResponse(ctx)
+	p.in.resumer.noteAccepted()
+	return nil
+}
+
+// await waits for so long, and then until one of the URLs may be called.
+func (p *pull) await(ctx context.Context, wait time.Duration) error {
+	for {
+		if wait > 0 {
+			if err := p.in.planner.sleep(ctx, wait); err != nil {
+				return err
+			}
+		}
+		wait = maxRetryAfter
+		for range max(len(p.scope.urls), 1) {
+			if wait = min(wait, p.source.Throttle.left(p.url())); wait == 0 {
+				p.scope.health.Use(p.nextURL)
+				return nil
+			}
+			p.nextURL = (p.nextURL + 1) % max(len(p.scope.urls), 1)
+		}
+		p.scope.log.Log(ctx, p.scope.level, "feed waits for Retry-After", "seconds", int(wait.Seconds()+.5))
+		if p.source.Template != "" { // its topics must not all return at once
+			wait += rand.N(p.source.Retry)
+		}
 	}
 }

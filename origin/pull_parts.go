@@ -6,6 +6,16 @@ import (
 	"freshet/origin/internal/continuity"
 )
 
+// inbound has the parts from a connection to outputs. Each knows only later ones, and those of outbound.
+type inbound struct {
+	loop       readLoop
+	receiver   receiver
+	resumer    resumer
+	translator translator
+	waiter     waiter
+	planner    keyPlanner
+}
+
 // outbound has the parts from outputs to the Sink. Each knows only later ones.
 type outbound struct {
 	applier   applier
@@ -19,6 +29,34 @@ type outbound struct {
 	gaps      gapWriter
 	position  position
 	store     stateReader
+}
+
+func (p *pull) wireInbound() {
+	s, in, out := p.source, &p.in, &p.out
+	in.loop = readLoop{
+		source: s, scope: &p.scope, conn: &p.conn, caller: p.caller, keys: p.keys, repair: p.repair, bases: &p.bases,
+		position: &out.position, gaps: &out.gaps, repairer: &out.repairer, dedup: &out.dedup, commits: &out.commits,
+		differ: &out.differ, planner: &in.planner, waiter: &in.waiter, translator: &in.translator, receiver: &in.receiver,
+	}
+	in.receiver = receiver{
+		source: s, scope: &p.scope, conn: &p.conn, caller: p.caller, bases: &p.bases, position: &out.position,
+		commits: &out.commits, merger: &out.merger, applier: &out.applier, planner: &in.planner, translator: &in.translator,
+		resumer: &in.resumer,
+	}
+	in.resumer = resumer{
+		source: s, scope: &p.scope, conn: &p.conn, caller: p.caller, keys: p.keys, repair: p.repair, bases: &p.bases,
+		position: &out.position, gaps: &out.gaps, ownership: &out.ownership, dedup: &out.dedup, commits: &out.commits,
+		applier: &out.applier,
+	}
+	in.translator = translator{
+		source: s, scope: &p.scope, conn: &p.conn, caller: p.caller, keys: p.keys, bases: &p.bases, position: &out.position,
+		dedup: &out.dedup, commits: &out.commits, merger: &out.merger, waiter: &in.waiter,
+	}
+	in.waiter = waiter{caller: p.caller, keys: p.keys, position: &out.position, gaps: &out.gaps, planner: &in.planner}
+	in.planner = keyPlanner{
+		source: s, scope: &p.scope, conn: &p.conn, caller: p.caller, keys: p.keys, store: &out.store,
+		position: &out.position, commits: &out.commits, differ: &out.differ,
+	}
 }
 
 func (p *pull) wireOutbound(from *continuity.Machine) {

@@ -1,10 +1,8 @@
 package origin
 
 import (
-	"context"
 	"errors"
 	"maps"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -51,14 +49,6 @@ func (t *Throttle) Merge(waits map[string]time.Time) (extended bool) {
 	return extended
 }
 
-// saveWait passes on the place if the Throttle has a longer wait, so that both can be saved.
-func (p *pull) saveWait() {
-	if p.caller.extended {
-		p.caller.extended = false
-		p.out.position.save()
-	}
-}
-
 // left returns how long the server of an address must still not be called.
 func (t *Throttle) left(address string) time.Duration {
 	t.mu.Lock()
@@ -77,29 +67,6 @@ func serverOf(address string) string {
 }
 
 var errThrottled = errors.New("the origin has asked the feed to wait, with Retry-After")
-
-// await waits for so long, and then until one of the URLs may be called.
-func (p *pull) await(ctx context.Context, wait time.Duration) error {
-	for {
-		if wait > 0 {
-			if err := p.sleep(ctx, wait); err != nil {
-				return err
-			}
-		}
-		wait = maxRetryAfter
-		for range max(len(p.scope.urls), 1) {
-			if wait = min(wait, p.source.Throttle.left(p.url())); wait == 0 {
-				p.scope.health.Use(p.nextURL)
-				return nil
-			}
-			p.nextURL = (p.nextURL + 1) % max(len(p.scope.urls), 1)
-		}
-		p.scope.log.Log(ctx, p.scope.level, "feed waits for Retry-After", "seconds", int(wait.Seconds()+.5))
-		if p.source.Template != "" { // its topics must not all return at once
-			wait += rand.N(p.source.Retry)
-		}
-	}
-}
 
 // retryAfter returns how long an answer asks to wait, an hour at most. That can be a number of seconds or a time (RFC 9110,
 // section 10.2.3).

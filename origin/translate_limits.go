@@ -12,31 +12,31 @@ import (
 // before the first is applied.
 
 // vetMessage returns a message's outputs, or the losses that replace them if an item exceeds a limit.
-func (p *pull) vetMessage(ctx context.Context, outputs []Output) (_ []Output, fits bool, err error) {
+func (tr *translator) vetMessage(ctx context.Context, outputs []Output) (_ []Output, fits bool, err error) {
 	// A key's value after the items so far. The patch is applied only if its result is needed.
 	type draft struct{ base, patch []byte }
 	drafts := map[[2]string]draft{}
 	merges := slices.ContainsFunc(outputs, func(o Output) bool { return o.Merge })
-	p.bases.active = p.bases.active || merges
+	tr.bases.active = tr.bases.active || merges
 	for i := range outputs {
 		o := &outputs[i]
 		if o.Kind != OutputItem || o.Event.Control() {
 			continue
 		}
-		if p.scope.vet(o) != OutputItem {
-			return p.reject(outputs, o.Err), false, nil
+		if tr.scope.vet(o) != OutputItem {
+			return tr.reject(outputs, o.Err), false, nil
 		}
 		e := &o.Event
 		if !merges || e.Key == "" {
 			continue
 		}
-		topic, next := p.scope.address(e), draft{base: e.Data}
+		topic, next := tr.scope.address(e), draft{base: e.Data}
 		if e.Remove {
 			next.base = nil
 		} else if o.isPatch() && topic != "" {
 			before, ok := drafts[[2]string{topic, e.Key}]
 			if !ok {
-				old, _, err := p.out.merger.baseOf(ctx, topic, e.Key)
+				old, _, err := tr.merger.baseOf(ctx, topic, e.Key)
 				if err != nil {
 					return nil, false, err
 				}
@@ -48,10 +48,10 @@ func (p *pull) vetMessage(ctx context.Context, outputs []Output) (_ []Output, fi
 				before.base = mergepatch.Apply(before.base, before.patch)
 			}
 			next = draft{before.base, e.Data}
-			if len(e.Type)+len(e.Key)+len(next.base)+len(next.patch) > p.source.MaxEvent {
+			if len(e.Type)+len(e.Key)+len(next.base)+len(next.patch) > tr.source.MaxEvent {
 				merged := *o
-				if merged.Event.Data = mergepatch.Apply(next.base, next.patch); p.scope.vet(&merged) != OutputItem {
-					return p.reject(outputs, merged.Err), false, nil
+				if merged.Event.Data = mergepatch.Apply(next.base, next.patch); tr.scope.vet(&merged) != OutputItem {
+					return tr.reject(outputs, merged.Err), false, nil
 				}
 				next = draft{base: merged.Event.Data}
 			}
@@ -65,7 +65,7 @@ func (p *pull) vetMessage(ctx context.Context, outputs []Output) (_ []Output, fi
 
 // reject replaces a message's outputs by a loss in each topic that they concern. The provider's errors
 // are still reported, and its own id is still the place to resume.
-func (p *pull) reject(outputs []Output, why error) []Output {
+func (tr *translator) reject(outputs []Output, why error) []Output {
 	var losses, kept []Output
 	named := map[string]bool{}
 	for _, o := range outputs {
@@ -78,7 +78,7 @@ func (p *pull) reject(outputs []Output, why error) []Output {
 		case OutputFail:
 			kept = append(kept, o)
 		case OutputCursor:
-			if !p.ownCursor {
+			if !tr.ownCursor {
 				kept = append(kept, o)
 			}
 		}

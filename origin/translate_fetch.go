@@ -69,38 +69,38 @@ func (f *fetches) waitedFor(d time.Duration) { f.backlog = max(f.backlog-backlog
 func (f *fetches) catchUpTime() time.Duration { return f.backlog / backlogRelief }
 
 // fetch returns the body of a URL for the current message.
-func (p *pull) fetch(ctx context.Context, link string) ([]byte, error) {
-	f := &p.fetches
-	target, own, err := p.source.fetchTarget(p.conn.url, p.scope.urls, link)
+func (tr *translator) fetch(ctx context.Context, link string) ([]byte, error) {
+	f := &tr.fetches
+	target, own, err := tr.source.fetchTarget(tr.conn.url, tr.scope.urls, link)
 	if err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
-	if err := p.out.commits.flush(ctx); err != nil { // earlier messages need not wait
+	if err := tr.commits.flush(ctx); err != nil { // earlier messages need not wait
 		f.failure, f.interrupted = err, true
 		return nil, err
 	}
 	var body []byte
-	if recording := p.conn.reader.recording; recording != nil {
+	if recording := tr.conn.reader.recording; recording != nil {
 		body, err = recording.Fetched(ctx)
 	} else {
-		body, err = p.fetchInTime(ctx, target, own)
+		body, err = tr.fetchInTime(ctx, target, own)
 	}
-	if p.keys != nil && slices.Contains(skippedStatuses, statusOf(err)) {
-		if p.source.mayExplain("fetch skipped", "", explainEvery) {
-			p.scope.log.Warn("fetch skipped", "url", p.source.redact(link), "error", p.source.Describe(err))
+	if tr.keys != nil && slices.Contains(skippedStatuses, statusOf(err)) {
+		if tr.source.mayExplain("fetch skipped", "", explainEvery) {
+			tr.scope.log.Warn("fetch skipped", "url", tr.source.redact(link), "error", tr.source.Describe(err))
 		}
 		return nil, skippedError{&sideError{"fetch", err}}
 	}
-	p.conn.message.fetchRoom -= len(body)
-	if err == nil && p.conn.message.fetchRoom < 0 {
-		err = fmt.Errorf("the responses for one message are larger than max_message (%d bytes)", p.source.MaxMessage)
+	tr.conn.message.fetchRoom -= len(body)
+	if err == nil && tr.conn.message.fetchRoom < 0 {
+		err = fmt.Errorf("the responses for one message are larger than max_message (%d bytes)", tr.source.MaxMessage)
 	}
 	if err != nil {
 		f.failure, f.interrupted = &sideError{"fetch", err}, ctx.Err() != nil
 		return nil, f.failure
 	}
 	body = trimBody(body)
-	if observe := p.source.Observe; observe != nil {
+	if observe := tr.source.Observe; observe != nil {
 		observe(sse.Event{Type: "fetch", Data: body})
 	}
 	return body, nil
@@ -146,28 +146,28 @@ func asHTTP(address string) *url.URL {
 }
 
 // fetchInTime applies the limits of rate and time to a fetch.
-func (p *pull) fetchInTime(ctx context.Context, target string, own bool) (body []byte, err error) {
-	f, began := &p.fetches, time.Now()
+func (tr *translator) fetchInTime(ctx context.Context, target string, own bool) (body []byte, err error) {
+	f, began := &tr.fetches, time.Now()
 	defer func() { f.backlog += time.Since(began) }()
 	if f.replaying {
 		f.backlog, f.replaying = max(f.backlog, replayedBacklog), false
 	}
-	if p.source.can.Poll == 0 {
-		fellBehind := p.scope.health.Fetching(f.backlog > lateBacklog)
-		if fellBehind != nil && p.source.mayExplain("behind", "", explainEvery) {
-			p.scope.log.Warn("feed fell behind", "error", fellBehind)
+	if tr.source.can.Poll == 0 {
+		fellBehind := tr.scope.health.Fetching(f.backlog > lateBacklog)
+		if fellBehind != nil && tr.source.mayExplain("behind", "", explainEvery) {
+			tr.scope.log.Warn("feed fell behind", "error", fellBehind)
 		}
 	}
-	left, room := maxFetchBacklog-f.backlog, p.conn.message.fetchRoom
-	p.conn.message.isFetching = true
-	p.callForMessage(ctx, func(c *caller) { body, err = c.fetch(ctx, target, own, left, room) })
-	p.conn.message.isFetching = false
+	left, room := maxFetchBacklog-f.backlog, tr.conn.message.fetchRoom
+	tr.conn.message.isFetching = true
+	tr.callForMessage(ctx, func(c *caller) { body, err = c.fetch(ctx, target, own, left, room) })
+	tr.conn.message.isFetching = false
 	return body, err
 }
 
 // callForMessage is call for a fetch or a further page. These have their own limits, so the wait does not make the feed late.
-func (p *pull) callForMessage(ctx context.Context, wait func(*caller)) {
-	p.conn.queue.Excuse(func() { p.call(ctx, wait) })
+func (tr *translator) callForMessage(ctx context.Context, wait func(*caller)) {
+	tr.conn.queue.Excuse(func() { tr.waiter.call(ctx, wait) })
 }
 
 // fetch waits for its turn and the response, for left at most. It returns at most one byte more than room.
@@ -228,45 +228,22 @@ func downloadInTime(ctx context.Context, r Request, limit int) (body []byte, hea
 }
 
 // abandon appends the outputs of a message whose fetch has failed: a loss, and the program's cursor.
-func (p *pull) abandon(dst, cursors []Output, m *sse.Event) []Output {
-	f := &p.fetches
+func (tr *translator) abandon(dst, cursors []Output, m *sse.Event) []Output {
+	f := &tr.fetches
 	cursors = slices.Clone(cursors) // they share dst's array
-	p.ownCursor = p.ownCursor || len(cursors) > 0
+	tr.ownCursor = tr.ownCursor || len(cursors) > 0
 	if !f.interrupted && (m.ID != "" || len(cursors) > 0) {
-		f.abandoned = p.out.dedup.repeats.digest("", m)
+		f.abandoned = tr.dedup.repeats.digest("", m)
 	}
 	return append(append(dst, lost("", &transformError{f.failure})), cursors...)
 }
 
 // isAbandoned reports whether an origin has replayed the message whose fetch had failed. It would
 // otherwise end every connection.
-func (p *pull) isAbandoned(m *sse.Event) bool {
-	f := &p.fetches
-	if f.abandoned == 0 || p.conn.resumedFrom == "" || p.source.can.Poll > 0 {
+func (tr *translator) isAbandoned(m *sse.Event) bool {
+	f := &tr.fetches
+	if f.abandoned == 0 || tr.conn.resumedFrom == "" || tr.source.can.Poll > 0 {
 		return false
 	}
-	return p.out.dedup.repeats.digest("", m) == f.abandoned
-}
-
-// applyFailedFetch reports the loss of a message, and moves the cursor past it. It returns why the
-// connection ends. A poll just fails.
-func (p *pull) applyFailedFetch(ctx context.Context, outputs []Output) error {
-	f := &p.fetches
-	failure, interrupted := f.failure, f.interrupted
-	f.failure, f.interrupted = nil, false
-	if interrupted {
-		return failure
-	}
-	if p.source.can.Poll > 0 {
-		p.scope.drop(droppedTransform, failure)
-		return failure
-	}
-	if err := p.out.applier.apply(ctx, outputs); err != nil {
-		f.abandoned = 0 // its gap is not committed
-		return err
-	}
-	if side, ok := errors.AsType[*sideError](failure); ok && side.err == errFetchBacklog {
-		p.out.position.advance("") // the origin would replay the backlog
-	}
-	return failure
+	return tr.dedup.repeats.digest("", m) == f.abandoned
 }

@@ -47,72 +47,72 @@ func (e *transformError) Unwrap() error { return e.err }
 func (s *Source) maps() bool { return s.Mapper != nil || s.Transform != nil }
 
 // noteRequest is called after each connection or poll.
-func (p *pull) noteRequest() {
-	r := &p.caller.last
-	p.conn.url, p.conn.resumedFrom = r.URL, r.After
-	p.fetches.begin(r.After != "" && p.source.can.Poll == 0)
+func (tr *translator) noteRequest() {
+	r := &tr.caller.last
+	tr.conn.url, tr.conn.resumedFrom = r.URL, r.After
+	tr.fetches.begin(r.After != "" && tr.source.can.Poll == 0)
 }
 
 // beginTransform is called when a connection is made, and its gap is committed.
-func (p *pull) beginTransform(ctx context.Context, resumed bool) {
-	s := p.source
-	if s.Transform != nil && (p.interpreter == nil || s.can.Poll == 0) {
-		p.interpreter = s.Transform.Start(p.scope.topic)
+func (tr *translator) beginTransform(ctx context.Context, resumed bool) {
+	s := tr.source
+	if s.Transform != nil && (tr.interpreter == nil || s.can.Poll == 0) {
+		tr.interpreter = s.Transform.Start(tr.scope.topic)
 	}
-	fetching, remembering := optionalsOf(p.interpreter)
+	fetching, remembering := optionalsOf(tr.interpreter)
 	if fetching != nil {
-		fetching.SetFetch(func(link string) ([]byte, error) { return p.fetch(ctx, link) })
+		fetching.SetFetch(func(link string) ([]byte, error) { return tr.fetch(ctx, link) })
 	}
-	if p.keys != nil {
-		p.keys.conn.memory = remembering
+	if tr.keys != nil {
+		tr.keys.conn.memory = remembering
 	}
-	if !resumed && s.can.Poll == 0 && (p.out.position.begun || len(p.bases.tables) > 0 || s.mergesAll()) {
-		p.bases.gap("")
+	if !resumed && s.can.Poll == 0 && (tr.position.begun || len(tr.bases.tables) > 0 || s.mergesAll()) {
+		tr.bases.gap("")
 	}
 }
 
 // transform appends the outputs of a message.
-func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Output {
+func (tr *translator) transform(ctx context.Context, dst []Output, m sse.Event) []Output {
 	var fetch PageFunc
-	if pages := p.conn.reader.pages; pages != nil && p.source.can.Poll > 0 {
+	if pages := tr.conn.reader.pages; pages != nil && tr.source.can.Poll > 0 {
 		fetch = func(base, link string) (address string, body []byte, err error) {
-			p.callForMessage(ctx, func(*caller) { address, body, err = pages.Page(ctx, base, link) })
-			if observe := p.source.Observe; observe != nil && err == nil {
+			tr.callForMessage(ctx, func(*caller) { address, body, err = pages.Page(ctx, base, link) })
+			if observe := tr.source.Observe; observe != nil && err == nil {
 				observe(sse.Event{Data: body})
 			}
 			return address, body, err
 		}
 	}
-	if p.isAbandoned(&m) {
+	if tr.isAbandoned(&m) {
 		return dst
 	}
-	p.conn.message.fetchRoom = p.source.MaxMessage
-	all, err := p.interpreter.Interpret(dst, m, p.conn.resumedFrom, fetch)
-	if p.fetches.failure != nil {
-		return p.abandon(dst, all[len(dst):], &m)
+	tr.conn.message.fetchRoom = tr.source.MaxMessage
+	all, err := tr.interpreter.Interpret(dst, m, tr.conn.resumedFrom, fetch)
+	if tr.fetches.failure != nil {
+		return tr.abandon(dst, all[len(dst):], &m)
 	}
 	if err != nil {
 		return append(dst, lost("", &transformError{err}))
 	}
-	p.conn.message.isInterpreted = true
+	tr.conn.message.isInterpreted = true
 	outputs, id := all[len(dst):], m.ID
-	if len(outputs) == 0 && p.source.can.Poll == 0 {
-		p.scope.unmapped(p.conn.arrived, errNoOutput)
+	if len(outputs) == 0 && tr.source.can.Poll == 0 {
+		tr.scope.unmapped(tr.conn.arrived, errNoOutput)
 	}
 	for i := range outputs {
 		switch o := &outputs[i]; {
 		case o.Kind == OutputCursor:
-			p.ownCursor, id = true, cmp.Or(m.ID, o.Text)
-		case o.Kind == OutputItem && !o.Event.Control() && p.source.skips(o.Event):
+			tr.ownCursor, id = true, cmp.Or(m.ID, o.Text)
+		case o.Kind == OutputItem && !o.Event.Control() && tr.source.skips(o.Event):
 			*o = skipped(o.Event)
 		}
 	}
-	for i := 0; i < len(outputs) && id != "" && p.source.can.Resume && p.source.can.Poll == 0; i++ {
+	for i := 0; i < len(outputs) && id != "" && tr.source.can.Resume && tr.source.can.Poll == 0; i++ {
 		outputs[i].Event.ID = itemID(id, i)
 	}
 	// A reconnect or an end leaves the connection, so it waits for the message's other outputs.
 	leaves := func(o Output) bool {
-		return o.Kind == OutputReconnect || o.Event.Type == sse.TypeEnd && p.scope.topic != ""
+		return o.Kind == OutputReconnect || o.Event.Type == sse.TypeEnd && tr.scope.topic != ""
 	}
 	if i := slices.IndexFunc(outputs, leaves); i >= 0 {
 		last := outputs[i]
@@ -122,14 +122,7 @@ func (p *pull) transform(ctx context.Context, dst []Output, m sse.Event) []Outpu
 }
 
 // isTruncatedPoll reports whether the message just interpreted is only some of a list's pages.
-func (p *pull) isTruncatedPoll() bool {
-	links := p.conn.reader.links
-	return links != nil && links.lacksNextPage() && !sawLastPage(p.interpreter)
-}
-
-// followReader moves the cursor to the Reader's place, unless a Transform keeps it.
-func (p *pull) followReader() {
-	if place := p.conn.reader.place; p.source.Transform == nil || !p.ownCursor && place != "" {
-		p.out.commits.follow(place)
-	}
+func (tr *translator) isTruncatedPoll() bool {
+	links := tr.conn.reader.links
+	return links != nil && links.lacksNextPage() && !sawLastPage(tr.interpreter)
 }

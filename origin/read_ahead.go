@@ -49,25 +49,25 @@ func put(q *queue.Queue[read], r read) {
 
 // startReading gives the connection its queue, and reads ahead if the Reader allows it. stop discards what
 // is left, and returns when the Reader is no longer in use.
-func (p *pull) startReading(connection context.Context) (stop func()) {
-	q := queue.New[read](&p.source.budget, p.scope.noteLate)
-	p.conn.queue = q
-	p.scope.lag.connected(q)
+func (rl *readLoop) startReading(connection context.Context) (stop func()) {
+	q := queue.New[read](&rl.source.budget, rl.scope.noteLate)
+	rl.conn.queue = q
+	rl.scope.lag.connected(q)
 	done := make(chan struct{})
-	if r := p.conn.reader; r.ahead != nil {
+	if r := rl.conn.reader; r.ahead != nil {
 		go func() {
 			defer close(done)
 			r.readAhead(connection, q)
 		}()
 	}
 	return func() {
-		if p.conn.reader.ahead != nil {
-			p.conn.disconnect(nil)
+		if rl.conn.reader.ahead != nil {
+			rl.conn.disconnect(nil)
 			<-done
 		}
-		p.scope.lag.disconnected()
+		rl.scope.lag.disconnected()
 		q.Close()
-		p.conn.queue = nil
+		rl.conn.queue = nil
 	}
 }
 

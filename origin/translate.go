@@ -48,12 +48,33 @@ func (s *Source) failure(message []byte) error {
 	return nil
 }
 
+// A translator turns a message into outputs.
+type translator struct {
+	source   *Source
+	scope    *scope
+	conn     *connState
+	caller   *caller
+	keys     *plannedKeys
+	bases    *bases
+	position *position
+	dedup    *deduplicator
+	commits  *committer
+	merger   *merger
+	waiter   *waiter
+
+	interpreter Interpreter
+	ownCursor   bool // the program says where to resume, and the origin's ids do not
+	fetches     fetches
+	mapped      []sse.Event // a buffer for the current message
+	dropped     []Output    // likewise
+}
+
 // interpret appends what a message means to dst. It changes no topic.
-func (p *pull) interpret(ctx context.Context, dst []Output, m *sse.Event) []Output {
-	s := p.source
+func (tr *translator) interpret(ctx context.Context, dst []Output, m *sse.Event) []Output {
+	s := tr.source
 	switch {
 	case !m.Control():
-		dst = p.interpretData(ctx, dst, *m)
+		dst = tr.interpretData(ctx, dst, *m)
 	case m.Type == typeCheckpoint:
 		return append(dst, Output{Kind: OutputCursor, Text: string(m.Data)})
 	case m.Type == typeOversize:
@@ -66,15 +87,15 @@ func (p *pull) interpret(ctx context.Context, dst []Output, m *sse.Event) []Outp
 	default:
 		dst = append(dst, Output{Event: *m})
 	}
-	if m.ID != "" && s.can.Resume && !s.can.Checkpoints && !p.ownCursor {
+	if m.ID != "" && s.can.Resume && !s.can.Checkpoints && !tr.ownCursor {
 		dst = append(dst, Output{Kind: OutputCursor, Text: m.ID})
 	}
 	return dst
 }
 
 // interpretData applies Fail, Skip, and the Transform or the Mapper and Snapshot.
-func (p *pull) interpretData(ctx context.Context, dst []Output, m sse.Event) []Output {
-	s := p.source
+func (tr *translator) interpretData(ctx context.Context, dst []Output, m sse.Event) []Output {
+	s := tr.source
 	if s.maps() {
 		m.Data = bytes.TrimPrefix(m.Data, []byte("\ufeff"))
 	}
@@ -85,7 +106,7 @@ func (p *pull) interpretData(ctx context.Context, dst []Output, m sse.Event) []O
 		}
 		rest := s.withoutFailures(m.Data)
 		if rest == nil || typeOf(m) == s.Snapshot {
-			return p.appendCasualties(dst, m, err)
+			return tr.appendCasualties(dst, m, err)
 		}
 		m.Data = rest
 	}
@@ -93,63 +114,63 @@ func (p *pull) interpretData(ctx context.Context, dst []Output, m sse.Event) []O
 		return append(dst, skipped(m))
 	}
 	if s.Transform != nil {
-		all := p.transform(ctx, dst, m)
+		all := tr.transform(ctx, dst, m)
 		if len(all) == len(dst) {
 			s.Metrics.empty.Inc()
 		}
 		return all
 	}
-	clear(p.mapped)
-	if p.mapped = p.mapped[:0]; s.Mapper == nil {
-		p.mapped = append(p.mapped, m)
+	clear(tr.mapped)
+	if tr.mapped = tr.mapped[:0]; s.Mapper == nil {
+		tr.mapped = append(tr.mapped, m)
 	} else {
-		dst = p.mapMessage(dst, m)
+		dst = tr.mapMessage(dst, m)
 	}
 	var begun map[string]bool // the topics whose snapshot has begun
-	for _, e := range p.mapped {
+	for _, e := range tr.mapped {
 		if s.skips(e) {
 			dst = append(dst, skipped(e))
 			continue
 		}
 		// The type may be the message's own or the one that the mapping gives.
-		if s.Snapshot != "" && (m.Type == s.Snapshot || typeOf(e) == s.Snapshot) && !begun[p.scope.address(&e)] {
+		if s.Snapshot != "" && (m.Type == s.Snapshot || typeOf(e) == s.Snapshot) && !begun[tr.scope.address(&e)] {
 			if begun == nil {
 				begun = map[string]bool{}
 			}
-			begun[p.scope.address(&e)] = true
+			begun[tr.scope.address(&e)] = true
 			dst = append(dst, Output{Kind: OutputSnapshot, Event: sse.Event{Topic: e.Topic}})
 		}
 		if s.Updates != "" && s.Mapper != nil && e.Data == nil { // see emptySnapshot
 			continue
 		}
-		dst = append(dst, Output{Event: e, Merge: s.mergesAll() && e.Key != "" && !e.Remove && (begun == nil || !begun[p.scope.address(&e)])})
+		dst = append(dst, Output{Event: e, Merge: s.mergesAll() && e.Key != "" && !e.Remove && (begun == nil || !begun[tr.scope.address(&e)])})
 	}
 	// After the items, so that a snapshot does not hide the gap.
-	dst, p.dropped = append(dst, p.dropped...), p.dropped[:0]
+	dst, tr.dropped = append(dst, tr.dropped...), tr.dropped[:0]
 	return dst
 }
 
-// mapMessage puts the events of a message into p.mapped, and what yields none into p.dropped.
-func (p *pull) mapMessage(dst []Output, m sse.Event) []Output {
-	s := p.source
+// mapMessage puts the events of a message into tr.mapped, and what yields none into tr.dropped.
+func (tr *translator) mapMessage(dst []Output, m sse.Event) []Output {
+	s := tr.source
 	var err error
-	p.mapped, err = s.Mapper.Map(p.mapped, m, func(why error) { p.dropped = appendDropped(p.dropped, why) })
+	tr.mapped, err = s.Mapper.Map(tr.mapped, m, func(why error) { tr.dropped = appendDropped(tr.dropped, why) })
 	switch {
 	case err != nil:
-		p.mapped, p.dropped = p.mapped[:0], p.dropped[:0]
+		tr.mapped, tr.dropped = tr.mapped[:0], tr.dropped[:0]
 		if errors.Is(err, ErrMessageLimit) || isBrokenJSON(m.Data) {
 			return append(dst, lost(m.Topic, err))
 		}
 		return append(dst, Output{Kind: OutputIgnored, Err: err})
-	case len(p.mapped) > 0 || len(p.dropped) > 0 || s.Snapshot == "":
+	case len(tr.mapped) > 0 || len(tr.dropped) > 0 || s.Snapshot == "":
 	case typeOf(m) == s.Snapshot:
-		p.mapped = p.emptySnapshot(m.Type)
+		tr.mapped = tr.emptySnapshot(m.Type)
 	case s.Mapper.Type(m) == s.Snapshot:
-		p.mapped = p.emptySnapshot(s.Snapshot)
+		tr.mapped = tr.emptySnapshot(s.Snapshot)
 	}
 	if m.ID != "" && s.can.Resume {
-		for i := range p.mapped {
-			p.mapped[i].ID = itemID(m.ID, i)
+		for i := range tr.mapped {
+			tr.mapped[i].ID = itemID(m.ID, i)
 		}
 	}
 	return dst
@@ -213,12 +234,12 @@ func (s *Source) valuesWithoutFailures(message []byte) []byte {
 }
 
 // appendCasualties reports the items that an error takes with it. A single item is the error itself.
-func (p *pull) appendCasualties(dst []Output, m sse.Event, failure error) []Output {
-	if p.source.Mapper == nil {
+func (tr *translator) appendCasualties(dst []Output, m sse.Event, failure error) []Output {
+	if tr.source.Mapper == nil {
 		return dst
 	}
 	several := false
-	events, _ := p.source.Mapper.Map(nil, m, func(error) { several = true }) // after an error there are none
+	events, _ := tr.source.Mapper.Map(nil, m, func(error) { several = true }) // after an error there are none
 	if several || slices.ContainsFunc(events, func(e sse.Event) bool { return !bytes.Equal(e.Data, events[0].Data) }) {
 		for _, e := range events {
 			dst = append(dst, lost(e.Topic, fmt.Errorf("an item came in one message with an error: %w", failure)))
@@ -244,4 +265,20 @@ func typeOf(e sse.Event) string {
 		return "message"
 	}
 	return e.Type
+}
+
+// noItems is the data of an empty snapshot.
+const noItems = "[]"
+
+// emptySnapshot returns events for a snapshot without items, which must still clear the state. With
+// Updates they have no data, and are not published.
+func (tr *translator) emptySnapshot(kind string) (events []sse.Event) {
+	var data []byte
+	if tr.source.Updates == "" {
+		data = []byte(noItems)
+	}
+	for _, topic := range tr.scope.constantTopics() {
+		events = append(events, sse.Event{Topic: topic, Type: kind, Data: data})
+	}
+	return events
 }
