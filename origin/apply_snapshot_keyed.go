@@ -116,7 +116,7 @@ func (ap *applier) commitListed(ctx context.Context, outputs []Output, listings 
 		if !l.withheld {
 			ap.bases.restate(topic, l.keys)
 		}
-		if g, ok := ap.commits.batch.index[topic]; ok && !l.shared && len(ap.commits.batch.groups[g].events) == l.items {
+		if !l.shared && len(ap.commits.batch.eventsOf(topic)) == l.items {
 			ap.commits.batch.restate(topic, Restatement{Keys: l.items})
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
@@ -93,4 +94,61 @@ func (c *caller) hold(until time.Time) {
 		t.Extended()
 	}
 	c.extended = true
+}
+
+// fetch waits for its turn and the response, for left at most. It returns at most one byte more than room.
+func (c *caller) fetch(ctx context.Context, target string, own bool, left time.Duration, room int) (body []byte, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, left, errFetchBacklog)
+	defer cancel()
+	if wait := c.source.Throttle.left(c.url); wait > 0 && (wait > left || sleep(ctx, wait) != nil) {
+		return nil, errThrottled
+	}
+	if c.source.fetchLimiter.Wait(ctx) != nil {
+		return nil, errFetchBacklog
+	}
+	body, err = c.fetchWithLogin(ctx, target, own, room)
+	if err != nil && context.Cause(ctx) == errFetchBacklog {
+		return nil, errFetchBacklog
+	}
+	return body, err
+}
+
+// fetchWithLogin makes the request. If a reused login is refused, it tries once more with a new one.
+func (c *caller) fetchWithLogin(ctx context.Context, target string, own bool, room int) (body []byte, err error) {
+	r, err := c.fetchRequest(ctx, target, own)
+	if err != nil {
+		return nil, err
+	}
+	body, _, err = downloadInTime(ctx, r, room)
+	if err == nil {
+		err = c.source.failure(trimBody(body))
+	}
+	if r.retries(err) {
+		return c.fetchWithLogin(ctx, target, own, room)
+	}
+	return body, err
+}
+
+// fetchRequest returns the Request for a fetch. It may have to log in.
+func (c *caller) fetchRequest(ctx context.Context, target string, own bool) (r Request, err error) {
+	r = c.source.request("", c.topic, "") // without the target, in which no placeholder may be replaced
+	r.Client = cmp.Or(c.client, r.Client)
+	if !own {
+		r.Header = http.Header{"User-Agent": {"freshet"}}
+	} else if r, err = r.authorize(ctx, c.session.Authorize); err != nil {
+		return r, err
+	}
+	r.URL, r.IdleTimeout = target, min(r.IdleTimeout, fetchTimeout)
+	r.Header.Del("Sec-WebSocket-Protocol")
+	return r, nil
+}
+
+// downloadInTime is download with an error that names the timeout.
+func downloadInTime(ctx context.Context, r Request, limit int) (body []byte, header http.Header, err error) {
+	began := time.Now()
+	body, header, err = download(ctx, r, limit)
+	if err != nil && time.Since(began) >= r.IdleTimeout {
+		return nil, nil, fmt.Errorf("the response was not complete within %v", r.IdleTimeout)
+	}
+	return body, header, err
 }

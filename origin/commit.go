@@ -43,11 +43,31 @@ func (b *batch) has(topic string) bool {
 	return has
 }
 
+func (b *batch) eventsOf(topic string) []sse.Event {
+	if i, ok := b.index[topic]; ok {
+		return b.groups[i].events
+	}
+	return nil
+}
+
 // restate marks the topic's events, if it has any.
 func (b *batch) restate(topic string, r Restatement) {
 	if i, ok := b.index[topic]; ok {
 		b.groups[i].restates = r
 	}
+}
+
+// doubt marks a key's newest value in the batch.
+func (b *batch) doubt(topic, key string) {
+	i, ok := b.index[topic]
+	if !ok {
+		return
+	}
+	g := &b.groups[i]
+	if g.doubts == nil {
+		g.doubts = map[string]bool{}
+	}
+	g.doubts[key] = true
 }
 
 // A committer gathers events in a batch, commits it, and tells the parts below what is committed.

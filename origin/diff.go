@@ -124,20 +124,6 @@ func (df *differ) forgetPolls() { df.polls = polls{restated: map[string]time.Tim
 // allowRestating lifts restateEvery for a topic's next poll.
 func (df *differ) allowRestating(topic string) { delete(df.polls.restated, topic) }
 
-// withoutOutdated omits the items' values from before a gap. They are then published again, which
-// makes the state complete.
-func (s State) withoutOutdated(items []sse.Event) State {
-	if s.Outdated > 0 {
-		listed := State{Events: items}.values()
-		kept := slices.DeleteFunc(slices.Clone(s.Events[:s.Outdated]), func(e sse.Event) bool {
-			_, ok := listed[e.Key]
-			return ok
-		})
-		s.Events, s.Outdated = append(kept, s.Events[s.Outdated:]...), len(kept)
-	}
-	return s
-}
-
 // reconcileDocument publishes an unmapped response as a snapshot, if it has changed.
 func (df *differ) reconcileDocument(topic string, document sse.Event, state State) {
 	if !sameValue(state.values()[""], document) {

@@ -1,6 +1,13 @@
 package origin
 
-import "freshet/origin/sse"
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"freshet/origin/sse"
+)
 
 // With a Transform or Updates, a poll's response may also have patches and removals, and need not list
 // the whole state.
@@ -68,4 +75,91 @@ func (df *differ) reconcileChanges(topic string, items []sse.Event, state State,
 	if whole {
 		df.reconcileKeys(topic, values, state, scope)
 	}
+}
+
+// A poll with Updates leaves the removal of keys to the topic's key_ttl. An item that it lists
+// unchanged is still alive, so it is published again, at most refreshesPerTTL times in that period.
+
+const refreshesPerTTL = 10
+
+func (s *Source) keyTTL(topic string) time.Duration {
+	if store := s.optional.expiry; store != nil {
+		return store.KeyTTL(topic)
+	}
+	return 0
+}
+
+// A refreshRound has the keys of a topic that were published since a time.
+type refreshRound struct {
+	began time.Time
+	keys  map[string]bool
+}
+
+// lastListed returns, by hashKey, the values of keys that may have expired since the origin last listed them.
+// previous has the items of the previous poll. A successor takes the topic's log instead, in which an expiry
+// has the key's last value.
+func (df *differ) lastListed(topic string, previous map[uint64]sse.Event, state State) map[uint64]sse.Event {
+	if df.source.Updates == "" || df.source.keyTTL(topic) == 0 {
+		return nil
+	}
+	if df.polls.previous == nil {
+		return byKeyHash(slices.Collect(state.Log))
+	}
+	listed := maps.Clone(previous)
+	maps.DeleteFunc(listed, func(_ uint64, e sse.Event) bool { return e.Remove })
+	return listed
+}
+
+// flushWithRefreshes commits a poll's changes, and then those of its other items that are due.
+func (df *differ) flushWithRefreshes(ctx context.Context, items map[string][]sse.Event) error {
+	due := map[string][]sse.Event{}
+	for topic, listed := range items {
+		if df.source.Updates != "" && len(listed) > 0 {
+			due[topic] = df.dueForRefresh(topic, listed)
+		}
+	}
+	err := df.commits.flush(ctx)
+	if err == nil {
+		for topic, events := range due {
+			for _, e := range events {
+				df.commits.add(topic, e)
+			}
+		}
+		err = df.commits.flushRefreshes(ctx)
+	}
+	if err != nil {
+		df.polls.rounds = nil
+	}
+	return err
+}
+
+// dueForRefresh returns the items that the batch lacks, and that were not published in the topic's
+// current round. It counts them as published.
+func (df *differ) dueForRefresh(topic string, items []sse.Event) (due []sse.Event) {
+	ttl := df.source.keyTTL(topic)
+	if ttl == 0 {
+		return nil
+	}
+	round := df.polls.rounds[topic]
+	if time.Since(round.began) >= ttl/refreshesPerTTL {
+		round = refreshRound{time.Now(), map[string]bool{}}
+	}
+	if df.polls.rounds == nil {
+		df.polls.rounds = map[string]refreshRound{}
+	}
+	df.polls.rounds[topic] = round
+	for _, e := range df.commits.batch.eventsOf(topic) {
+		round.keys[e.Key] = true
+	}
+	last := make(map[string]int, len(items))
+	for i, e := range items {
+		last[e.Key] = i
+	}
+	for i, e := range items {
+		if e.Key != "" && !e.Remove && last[e.Key] == i && !round.keys[e.Key] {
+			round.keys[e.Key] = true
+			due = append(due, e)
+		}
+	}
+	return due
 }

@@ -289,14 +289,6 @@ func (t *streamedTopic) prevail(items []sse.Event, state State, isForeign func(s
 	return list, state, withheld
 }
 
-// without returns a state that lacks some events.
-func (s State) without(isLeftOut func(sse.Event) bool) State {
-	outdated := slices.DeleteFunc(slices.Clone(s.Events[:s.Outdated]), isLeftOut)
-	newer := slices.DeleteFunc(slices.Clone(s.Events[s.Outdated:]), isLeftOut)
-	s.Events, s.Outdated = append(outdated, newer...), len(outdated)
-	return s
-}
-
 // countAbsent returns how many of a response's items the stream has set, although the list from prevail lacks them.
 // They have expired since, or the state has lost them to a limit.
 func (t *streamedTopic) countAbsent(items, list []sse.Event) (n int) {
@@ -307,19 +299,4 @@ func (t *streamedTopic) countAbsent(items, list []sse.Event) (n int) {
 		}
 	}
 	return n
-}
-
-// load makes a topic's values the bases of its patches. The withheld keys stay outdated.
-func (b *bases) load(topic string, values []sse.Event, withheld map[uint64]bool, isTruncated bool) {
-	if !b.active {
-		return
-	}
-	t, listed := b.table(topic), maps.Clone(withheld)
-	for _, e := range values {
-		b.set(t, e.Key, base{Data: e.Data})
-		listed[hashKey(e.Key)] = true
-	}
-	if !isTruncated { // otherwise an unlisted key may have a value
-		b.restate(topic, listed)
-	}
 }

@@ -48,7 +48,7 @@ type gapWriter struct {
 func (gw *gapWriter) noteEvent(topic string) {
 	l := &gw.losses
 	gw.position.begun = true
-	delete(l.gapped, topic)
+	l.noteEvent(topic)
 	if gw.repair != nil {
 		delete(gw.repair.gapped, topic)
 	}

@@ -63,6 +63,8 @@ func (l *losses) beginConnection() {
 	l.repeats.lastGap, l.repeats.dueAt = time.Time{}, time.Time{}
 }
 
+func (l *losses) beginRound() { l.round++ }
+
 func (l *losses) isGapped(topic string) bool {
 	_, isGapped := l.gapped[topic]
 	return isGapped
@@ -74,6 +76,8 @@ func (l *losses) noteGap(now time.Time, topic string) {
 	l.open.remove(topic)
 	delete(l.repeats.owed, topic)
 }
+
+func (l *losses) noteEvent(topic string) { delete(l.gapped, topic) }
 
 // forget is called when a topic has ended.
 func (l *losses) forget(topic string) {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"freshet/origin/mergepatch"
+	"freshet/origin/sse"
 )
 
 // Updates says what a keyed item means for its key. The zero value leaves that open: after a snapshot,
@@ -122,6 +124,21 @@ func (b *bases) restate(topic string, listed map[uint64]bool) {
 		if !listed[hashKey(key)] {
 			b.set(t, key, base{})
 		}
+	}
+}
+
+// load makes a topic's values the bases of its patches. The withheld keys stay outdated.
+func (b *bases) load(topic string, values []sse.Event, withheld map[uint64]bool, isTruncated bool) {
+	if !b.active {
+		return
+	}
+	t, listed := b.table(topic), maps.Clone(withheld)
+	for _, e := range values {
+		b.set(t, e.Key, base{Data: e.Data})
+		listed[hashKey(e.Key)] = true
+	}
+	if !isTruncated { // otherwise an unlisted key may have a value
+		b.restate(topic, listed)
 	}
 }
 

@@ -64,6 +64,8 @@ func (ow *ownership) claim(topic string, e *sse.Event) {
 	}
 }
 
+func (ow *ownership) setAllMarked(isMarked bool) { ow.own.allMarked = isMarked }
+
 // isForeign reports whether a value in a shared topic may be another feed's.
 func (ow *ownership) isForeign(topic string, e sse.Event) bool {
 	if ow.source.SharedKeys {
@@ -85,7 +87,7 @@ func (ow *ownership) markUnknown(ctx context.Context, topic string, state State)
 		gapped = gapped || key != "" && !o.has(topic, key)
 	}
 	if gapped {
-		delete(ow.gaps.losses.gapped, topic) // other feeds have written since
+		ow.gaps.losses.noteEvent(topic) // other feeds have written since
 		if err := ow.gaps.gap(ctx, topic, ow.position.holeHere(gapRestart)); err != nil {
 			return false, err
 		}

@@ -95,8 +95,7 @@ func (rc *receiver) receive(ctx context.Context, m *sse.Event) error {
 // connection ends. A poll just fails.
 func (rc *receiver) applyFailedFetch(ctx context.Context, outputs []Output) error {
 	f := &rc.translator.fetches
-	failure, interrupted := f.failure, f.interrupted
-	f.failure, f.interrupted = nil, false
+	interrupted, failure := f.takeFailure()
 	if interrupted {
 		return failure
 	}
@@ -105,7 +104,7 @@ func (rc *receiver) applyFailedFetch(ctx context.Context, outputs []Output) erro
 		return failure
 	}
 	if err := rc.applier.apply(ctx, outputs); err != nil {
-		f.abandoned = 0 // its gap is not committed
+		f.forgetAbandoned() // its gap is not committed
 		return err
 	}
 	if side, ok := errors.AsType[*sideError](failure); ok && side.err == errFetchBacklog {

@@ -48,7 +48,7 @@ type response struct {
 	arrived time.Time
 	digest  uint64 // of the bodies
 
-	isTruncated bool // see repair_truncated.go
+	isTruncated bool // see errTruncated
 }
 
 // want asks for a request that begins after a time, as soon as that is allowed.

@@ -65,7 +65,7 @@ func (ru *resumer) reportReconnect(ctx context.Context, loss continuity.Loss) er
 		ru.bases.gap("")
 	}
 	err := ru.applier.reportResendable(ctx, ru.scope.topic, ru.position.holeHere(gapReason(loss)))
-	ru.ownership.own.allMarked = err == nil && !ru.repair.holdsPlace()
+	ru.ownership.setAllMarked(err == nil && !ru.repair.holdsPlace())
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -143,4 +144,26 @@ func (s State) values() map[string]sse.Event {
 		}
 	}
 	return values
+}
+
+// withoutOutdated omits the items' values from before a gap. They are then published again, which
+// makes the state complete.
+func (s State) withoutOutdated(items []sse.Event) State {
+	if s.Outdated > 0 {
+		listed := State{Events: items}.values()
+		kept := slices.DeleteFunc(slices.Clone(s.Events[:s.Outdated]), func(e sse.Event) bool {
+			_, ok := listed[e.Key]
+			return ok
+		})
+		s.Events, s.Outdated = append(kept, s.Events[s.Outdated:]...), len(kept)
+	}
+	return s
+}
+
+// without returns a state that lacks some events.
+func (s State) without(isLeftOut func(sse.Event) bool) State {
+	outdated := slices.DeleteFunc(slices.Clone(s.Events[:s.Outdated]), isLeftOut)
+	newer := slices.DeleteFunc(slices.Clone(s.Events[s.Outdated:]), isLeftOut)
+	s.Events, s.Outdated = append(outdated, newer...), len(outdated)
+	return s
 }

@@ -1,7 +1,6 @@
 package origin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +46,7 @@ type fetches struct {
 	backlog   time.Duration
 	replaying bool // the connection has resumed, and has not fetched yet
 
-	// From a failed fetch until applyFailedFetch.
+	// From a failed fetch until takeFailure.
 	failure     error // why the connection must end
 	interrupted bool  // the failure is the relay's own, so the message is not lost
 
@@ -67,6 +66,14 @@ func (f *fetches) waitedFor(d time.Duration) { f.backlog = max(f.backlog-backlog
 
 // catchUpTime returns how long the pull must wait for messages to have no backlog.
 func (f *fetches) catchUpTime() time.Duration { return f.backlog / backlogRelief }
+
+func (f *fetches) takeFailure() (interrupted bool, failure error) {
+	interrupted, failure = f.interrupted, f.failure
+	f.failure, f.interrupted = nil, false
+	return interrupted, failure
+}
+
+func (f *fetches) forgetAbandoned() { f.abandoned = 0 }
 
 // fetch returns the body of a URL for the current message.
 func (tr *translator) fetch(ctx context.Context, link string) ([]byte, error) {
@@ -168,63 +175,6 @@ func (tr *translator) fetchInTime(ctx context.Context, target string, own bool) 
 // callForMessage is call for a fetch or a further page. These have their own limits, so the wait does not make the feed late.
 func (tr *translator) callForMessage(ctx context.Context, wait func(*caller)) {
 	tr.conn.queue.Excuse(func() { tr.waiter.call(ctx, wait) })
-}
-
-// fetch waits for its turn and the response, for left at most. It returns at most one byte more than room.
-func (c *caller) fetch(ctx context.Context, target string, own bool, left time.Duration, room int) (body []byte, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, left, errFetchBacklog)
-	defer cancel()
-	if wait := c.source.Throttle.left(c.url); wait > 0 && (wait > left || sleep(ctx, wait) != nil) {
-		return nil, errThrottled
-	}
-	if c.source.fetchLimiter.Wait(ctx) != nil {
-		return nil, errFetchBacklog
-	}
-	body, err = c.fetchWithLogin(ctx, target, own, room)
-	if err != nil && context.Cause(ctx) == errFetchBacklog {
-		return nil, errFetchBacklog
-	}
-	return body, err
-}
-
-// fetchWithLogin makes the request. If a reused login is refused, it tries once more with a new one.
-func (c *caller) fetchWithLogin(ctx context.Context, target string, own bool, room int) (body []byte, err error) {
-	r, err := c.fetchRequest(ctx, target, own)
-	if err != nil {
-		return nil, err
-	}
-	body, _, err = downloadInTime(ctx, r, room)
-	if err == nil {
-		err = c.source.failure(trimBody(body))
-	}
-	if r.retries(err) {
-		return c.fetchWithLogin(ctx, target, own, room)
-	}
-	return body, err
-}
-
-// fetchRequest returns the Request for a fetch. It may have to log in.
-func (c *caller) fetchRequest(ctx context.Context, target string, own bool) (r Request, err error) {
-	r = c.source.request("", c.topic, "") // without the target, in which no placeholder may be replaced
-	r.Client = cmp.Or(c.client, r.Client)
-	if !own {
-		r.Header = http.Header{"User-Agent": {"freshet"}}
-	} else if r, err = r.authorize(ctx, c.session.Authorize); err != nil {
-		return r, err
-	}
-	r.URL, r.IdleTimeout = target, min(r.IdleTimeout, fetchTimeout)
-	r.Header.Del("Sec-WebSocket-Protocol")
-	return r, nil
-}
-
-// downloadInTime is download with an error that names the timeout.
-func downloadInTime(ctx context.Context, r Request, limit int) (body []byte, header http.Header, err error) {
-	began := time.Now()
-	body, header, err = download(ctx, r, limit)
-	if err != nil && time.Since(began) >= r.IdleTimeout {
-		return nil, nil, fmt.Errorf("the response was not complete within %v", r.IdleTimeout)
-	}
-	return body, header, err
 }
 
 // abandon appends the outputs of a message whose fetch has failed: a loss, and the program's cursor.
