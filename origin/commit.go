@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"freshet/origin/internal/health"
+	"freshet/origin/internal/queue"
 	"freshet/origin/sse"
 )
 
@@ -33,7 +34,7 @@ type batch struct {
 type group struct {
 	topic    string
 	events   []sse.Event
-	bytes    int // at least minEventBytes for each event
+	bytes    int // at least queue.MinEventBytes for each event
 	restates Restatement
 	doubts   map[string]bool // the keys whose newest event is a doubtful value
 }
@@ -110,10 +111,10 @@ func (cm *committer) add(topic string, e sse.Event) {
 		b.index[topic] = i
 	}
 	b.events++
-	b.bytes += eventFraming + len(e.ID) + len(e.Key) + len(e.Data)
+	b.bytes += queue.EventFraming + len(e.ID) + len(e.Key) + len(e.Data)
 	b.hasNews = b.hasNews || !cm.conn.message.isEcho
 	b.groups[i].events = append(b.groups[i].events, e)
-	b.groups[i].bytes += max(len(e.Data), minEventBytes)
+	b.groups[i].bytes += max(len(e.Data), queue.MinEventBytes)
 	b.largestGroup = max(b.largestGroup, b.groups[i].bytes)
 	delete(b.groups[i].doubts, e.Key)
 }
@@ -206,7 +207,7 @@ func (cm *committer) settle(ctx context.Context, g group, w written) error {
 		}
 		if status == http.StatusGone {
 			for i := range left {
-				cm.dedup.repeats.add(g.topic, &left[i]) // skip it when the origin sends it again
+				cm.dedup.repeats.Add(g.topic, &left[i]) // skip it when the origin sends it again
 				cm.scope.drop(droppedEnded, w.err)
 			}
 			if cm.scope.topic != "" {
@@ -224,7 +225,7 @@ func (cm *committer) settle(ctx context.Context, g group, w written) error {
 		if err := cm.reportLoss(ctx, g.topic, hole{lastEventID: last, reason: gapRefused}); err != nil {
 			return err
 		}
-		cm.dedup.repeats.add(g.topic, refused)
+		cm.dedup.repeats.Add(g.topic, refused)
 		if len(rest) == 0 {
 			return nil
 		}
@@ -241,7 +242,7 @@ func (cm *committer) committed(topic string, events []sse.Event, id string, doub
 	}
 	metrics, gapped := cm.source.Metrics, len(doubts) > 0
 	for i := range events {
-		cm.dedup.repeats.add(topic, &events[i])
+		cm.dedup.repeats.Add(topic, &events[i])
 		cm.ownership.claim(topic, &events[i])
 		cm.repair.noteStreamed(topic, &events[i], doubts[events[i].Key])
 	}

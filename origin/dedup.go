@@ -10,6 +10,7 @@ import (
 
 	"freshet/origin/internal/continuity"
 	"freshet/origin/internal/health"
+	"freshet/origin/internal/repeats"
 	"freshet/origin/sse"
 )
 
@@ -22,7 +23,7 @@ type deduplicator struct {
 	store    *stateReader
 	position *position
 
-	repeats        *repeats
+	repeats        *repeats.Memory
 	overlap        overlap
 	lastID         string // of the newest event that had one, a repeat or not
 	partial        string // if a commit failed for some topics: the last id of its events. Repeats can come until then
@@ -42,9 +43,9 @@ type overlap struct {
 
 // beginOverlap is called when a connection is made.
 func (dd *deduplicator) beginOverlap(resumed bool) {
-	dd.repeats.begin()
+	dd.repeats.Begin()
 	dd.overlap = overlap{isOpen: true}
-	if resumed && dd.repeats.count == 0 {
+	if resumed && dd.repeats.IsEmpty() {
 		dd.overlap.echoUntil = time.Now().Add(echoTime)
 	}
 }
@@ -54,7 +55,7 @@ func (dd *deduplicator) isRepeat(topic string, e *sse.Event) bool {
 	s := dd.source
 	dd.lastID = cmp.Or(e.ID, dd.lastID)
 	switch {
-	case s.can.UniqueIDs && dd.repeats.has(topic, e):
+	case s.can.UniqueIDs && dd.repeats.Has(topic, e):
 		return true
 	case !s.can.Resume || !dd.overlap.isOpen:
 		return false
@@ -62,12 +63,12 @@ func (dd *deduplicator) isRepeat(topic string, e *sse.Event) bool {
 	if e.ID == dd.partial {
 		dd.partial = ""
 	}
-	if dd.repeats.known(topic, e, func() bool { return s.isLogged(topic, e) }) {
+	if dd.repeats.Known(topic, e, func() bool { return s.isLogged(topic, e) }) {
 		dd.overlap.hasRepeats = true // the cursor stays: it is already after this event
 		return true
 	}
 	if e.ID != "" { // otherwise it can be a greeting
-		dd.repeats.finish(topic)
+		dd.repeats.Finish(topic)
 		dd.overlap.isOpen = dd.partial != ""
 	}
 	return false
@@ -80,13 +81,8 @@ func (dd *deduplicator) noteFailedCommit() { dd.partial = dd.lastID }
 
 // wouldRepeat is like isRepeat for an event right after a reconnect, and changes nothing.
 func (dd *deduplicator) wouldRepeat(topic string, e *sse.Event) bool {
-	r, log := dd.repeats, dd.source.Log
-	digest := r.digest(topic, e)
-	if number := r.number[digest]; number > 0 {
-		return number > r.run[topic]
-	}
-	_, twice := r.logged[digest]
-	return !twice && r.run[topic] != finished && log != nil && log.Holds(topic, *e)
+	log := dd.source.Log
+	return dd.repeats.WouldKnow(topic, e, func() bool { return log != nil && log.Holds(topic, *e) })
 }
 
 // isLogged asks the Log about an event that may be a repeat. If it lacks the event, only the Sink can tell.
@@ -193,7 +189,7 @@ func (dd *deduplicator) storedDigest(e sse.Event) uint64 {
 	if dd.source.maps() {
 		e.ID = ""
 	}
-	return maphash.Comparable(dd.repeats.seed, [...]string{e.ID, e.Type, e.Key, string(e.Data)})
+	return maphash.Comparable(digestSeed, [...]string{e.ID, e.Type, e.Key, string(e.Data)})
 }
 
 // maxCompared is how many events of a connection are compared with the previous one's.
@@ -209,7 +205,7 @@ func (dd *deduplicator) addToSample(topic string, events []sse.Event) {
 	for i := 0; i < len(events) && dd.sample.events < maxCompared; i++ {
 		e := events[i]
 		e.ID = ""
-		dd.sample = sample{dd.sample.events + 1, dd.sample.sum + dd.repeats.digest(topic, &e)}
+		dd.sample = sample{dd.sample.events + 1, dd.sample.sum + dd.repeats.Digest(topic, &e)}
 	}
 }
 

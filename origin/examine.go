@@ -10,6 +10,7 @@ import (
 
 	"freshet/origin/internal/continuity"
 	"freshet/origin/internal/health"
+	"freshet/origin/internal/repeats"
 	"freshet/origin/sse"
 )
 
@@ -18,7 +19,7 @@ import (
 
 // What a Source expects of an origin. The values may change between releases.
 const (
-	RememberedEvents = remembered         // how many repeats it recognizes after a reconnect
+	RememberedEvents = repeats.Size       // how many repeats it recognizes after a reconnect
 	ReplayQuiet      = replayQuiet        // the pause after which FollowFrom takes a replay as over
 	LastingTime      = health.LastingTime // a response that ends sooner, without an event, is a failure
 	SnapshotWait     = repairWait         // how long a stream waits for the response of the SnapshotURL

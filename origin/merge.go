@@ -215,7 +215,7 @@ func (mg *merger) resolve(ctx context.Context, o *Output) error {
 	if b.active = b.active || b.merging || bare; e.Key != "" && (b.merging || mg.conn.anonymous) {
 		// A replayed patch yields other bytes than the first time, and is published. If the events after
 		// it were dropped as repeats, the key would end on that intermediate value.
-		mg.dedup.repeats.add(mg.scope.address(e), e) // only for recognize
+		mg.dedup.repeats.Add(mg.scope.address(e), e) // only for recognize
 		e.ID = ""
 	}
 	if !b.active || e.Key == "" {

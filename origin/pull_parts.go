@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"freshet/origin/internal/continuity"
+	"freshet/origin/internal/repeats"
 )
 
 // inbound has the parts from a connection to outputs. Each knows only later ones, and those of outbound.
@@ -85,7 +86,7 @@ func (p *pull) wireOutbound(from *continuity.Machine) {
 	}
 	out.dedup = deduplicator{
 		source: s, scope: &p.scope, conn: &p.conn, bases: &p.bases, store: &out.store, position: &out.position,
-		repeats: newRepeats(),
+		repeats: repeats.New(),
 	}
 	out.repairer = repairer{
 		source: s, scope: &p.scope, conn: &p.conn, caller: p.caller, repair: p.repair, store: &out.store,

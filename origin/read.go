@@ -9,6 +9,7 @@ import (
 	"freshet/origin/internal/health"
 	"freshet/origin/internal/queue"
 	"freshet/origin/internal/reconciler"
+	"freshet/origin/internal/repeats"
 	"freshet/origin/sse"
 )
 
@@ -68,7 +69,11 @@ type readLoop struct {
 func (rl *readLoop) read(ctx, connection context.Context, opening *opening, isReplaying bool) error {
 	rl.receiver.followReader() // a log knows its place before the first message
 	var replayBegan time.Time
-	for limit := rl.source.newBatchLimit(); ; {
+	maxEvents := queue.MaxBatchEvents
+	if rl.source.optional.repeats == nil { // only the pull recognizes what a commit that failed in part has left
+		maxEvents = repeats.Size / 2
+	}
+	for limit := queue.NewBatchLimit(maxEvents); ; {
 		// Wait for the origin, unless it has sent more during the last commit.
 		idleFrom := time.Now()
 		rl.awaitRead(ctx, connection)
@@ -86,7 +91,7 @@ func (rl *readLoop) read(ctx, connection context.Context, opening *opening, isRe
 		rl.scope.health.Received(isReplaying)
 
 		// Turn what is waiting into one batch, and commit that.
-		isHeard, err := rl.gather(ctx, &limit, began.Add(maxBatchTime))
+		isHeard, err := rl.gather(ctx, &limit, began.Add(queue.MaxBatchTime))
 		if err != nil {
 			return err
 		}
@@ -97,7 +102,7 @@ func (rl *readLoop) read(ctx, connection context.Context, opening *opening, isRe
 		rl.conn.queue.Done()
 		if hasEvents {
 			replayBegan = cmp.Or(replayBegan, began)
-			limit.follow(bytes, time.Since(gathered))
+			limit.Follow(bytes, time.Since(gathered))
 		}
 		if _, err := rl.commits.republishResent(ctx); err != nil {
 			return err
@@ -124,7 +129,7 @@ func (rl *readLoop) read(ctx, connection context.Context, opening *opening, isRe
 
 // gather adds the reads that are waiting to the batch, up to its limits or the end of the connection. It
 // reports whether the origin has sent anything in them.
-func (rl *readLoop) gather(ctx context.Context, limit *batchLimit, until time.Time) (isHeard bool, err error) {
+func (rl *readLoop) gather(ctx context.Context, limit *queue.BatchLimit, until time.Time) (isHeard bool, err error) {
 	for i := range rl.conn.queue.Waiting() {
 		if next, _ := rl.conn.queue.Peek(); next.err != nil {
 			break
@@ -135,7 +140,8 @@ func (rl *readLoop) gather(ctx context.Context, limit *batchLimit, until time.Ti
 			return isHeard, err
 		}
 		isHeard = isHeard || r.received > 0
-		isFull := limit.isReached(&rl.commits.batch) || time.Now().After(until)
+		b := &rl.commits.batch
+		isFull := limit.IsReached(b.events, b.bytes, b.largestGroup) || time.Now().After(until)
 		if isFull || rl.repair.holdsPlace() && rl.bases.merging { // patches wait for the response's values
 			break
 		}

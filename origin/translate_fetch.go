@@ -183,7 +183,7 @@ func (tr *translator) abandon(dst, cursors []Output, m *sse.Event) []Output {
 	cursors = slices.Clone(cursors) // they share dst's array
 	tr.ownCursor = tr.ownCursor || len(cursors) > 0
 	if !f.interrupted && (m.ID != "" || len(cursors) > 0) {
-		f.abandoned = tr.dedup.repeats.digest("", m)
+		f.abandoned = tr.dedup.repeats.Digest("", m)
 	}
 	return append(append(dst, lost("", &transformError{f.failure})), cursors...)
 }
@@ -195,5 +195,5 @@ func (tr *translator) isAbandoned(m *sse.Event) bool {
 	if f.abandoned == 0 || tr.conn.resumedFrom == "" || tr.source.can.Poll > 0 {
 		return false
 	}
-	return tr.dedup.repeats.digest("", m) == f.abandoned
+	return tr.dedup.repeats.Digest("", m) == f.abandoned
 }

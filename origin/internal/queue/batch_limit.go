@@ -1,11 +1,9 @@
-package origin
+package queue
 
 import (
 	"cmp"
 	"slices"
 	"time"
-
-	"freshet/origin/internal/queue"
 )
 
 // Limits of a batch, which is what the pull commits together. It has at least one read.
@@ -18,27 +16,27 @@ const (
 	batchMemory       = 30 * time.Second // how long a size that has worked stays the limit
 	minBatchBytes     = 64 << 10
 	slowestLink       = 128 << 10 // bytes a second that every link is assumed to carry
-	maxBatchBytes     = queue.MaxBytes / 2
+	maxBatchBytes     = MaxBytes / 2
 
 	// One topic gets only as much as keeps it at topicRate, given the latency of a commit. More at once would
 	// overrun a short ring before its viewers have had a turn.
 	topicRate     = 50 << 20 // bytes a second
 	minTopicBytes = 64 << 10
-	minEventBytes = 256
+	MinEventBytes = 256
 
 	// The latency is measured anew after slowCommits in a row have taken slowFactor times as long as it explains,
 	// as when a failover has moved the standby to another region.
 	slowCommits = 3
 	slowFactor  = 8
 
-	eventFraming = 32 // about what an event takes on a link, besides its data
+	EventFraming = 32 // about what an event takes on a link, besides its data
 
-	maxBatchEvents = 1 << 15                // a topic's owner recognizes the repeats of several such batches
-	maxBatchTime   = 250 * time.Millisecond // for a mapping or a transform, while viewers get nothing
+	MaxBatchEvents = 1 << 15                // a topic's owner recognizes the repeats of several such batches
+	MaxBatchTime   = 250 * time.Millisecond // for a mapping or a transform, while viewers get nothing
 )
 
-// A batchLimit says when a batch is full. It follows the speed of a connection's commits.
-type batchLimit struct {
+// A BatchLimit says when a batch is full. It follows the speed of a connection's commits.
+type BatchLimit struct {
 	bytes      int
 	topicBytes int
 	events     int
@@ -65,20 +63,18 @@ func (l *commitLatency) add(commit time.Duration) {
 	}
 }
 
-func (s *Source) newBatchLimit() batchLimit {
-	l := batchLimit{bytes: minBatchBytes, topicBytes: minTopicBytes, events: maxBatchEvents}
-	if s.optional.repeats == nil { // only the pull recognizes what a commit that failed in part has left
-		l.events = remembered / 2
-	}
-	return l
+// NewBatchLimit returns the limit for a connection's first batch. Its limit of events stays.
+func NewBatchLimit(events int) BatchLimit {
+	return BatchLimit{bytes: minBatchBytes, topicBytes: minTopicBytes, events: events}
 }
 
-func (l *batchLimit) isReached(b *batch) bool {
-	return b.bytes >= l.bytes || b.largestGroup >= l.topicBytes || b.events >= l.events
+// IsReached takes the size of a batch, and that of its largest topic.
+func (l *BatchLimit) IsReached(events, bytes, topicBytes int) bool {
+	return bytes >= l.bytes || topicBytes >= l.topicBytes || events >= l.events
 }
 
-// follow takes how long the commit of so many bytes has taken. One commit at most doubles a topic's share.
-func (l *batchLimit) follow(bytes int, commit time.Duration) {
+// Follow takes how long the commit of so many bytes has taken. One commit at most doubles a topic's share.
+func (l *BatchLimit) Follow(bytes int, commit time.Duration) {
 	commit = max(commit, time.Microsecond)
 	l.fastest = min(cmp.Or(l.fastest, commit), commit)
 	allowed := (batchTrips*l.fastest + batchTransferTime).Seconds()
