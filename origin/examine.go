@@ -11,6 +11,7 @@ import (
 	"freshet/origin/internal/continuity"
 	"freshet/origin/internal/health"
 	"freshet/origin/internal/repeats"
+	"freshet/origin/internal/replay"
 	"freshet/origin/sse"
 )
 
@@ -20,7 +21,7 @@ import (
 // What a Source expects of an origin. The values may change between releases.
 const (
 	RememberedEvents = repeats.Size       // how many repeats it recognizes after a reconnect
-	ReplayQuiet      = replayQuiet        // the pause after which FollowFrom takes a replay as over
+	ReplayQuiet      = replay.Quiet       // the pause after which FollowFrom takes a replay as over
 	LastingTime      = health.LastingTime // a response that ends sooner, without an event, is a failure
 	SnapshotWait     = repairWait         // how long a stream waits for the response of the SnapshotURL
 )

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"freshet/origin/internal/continuity"
+	"freshet/origin/internal/replay"
 	"freshet/origin/internal/steady"
 	"freshet/ringbuf"
 )
@@ -162,3 +163,37 @@ const (
 	year2026 = 1_767_225_600
 	year2100 = 4_102_444_800
 )
+
+// An opener is the callback for a pull's connections, and says when to call it.
+type opener struct {
+	opened       func() // is called for each connection; nil = nobody waits for the first
+	awaitsReplay bool   // see FollowFrom
+
+	everOpen    bool
+	wasCutShort bool // a connection has ended during its replay
+}
+
+// newOpening returns the opening of a connection, or nil if nobody waits for its replay. whenUp is for the pull's health.
+func (p *pull) newOpening(resumed bool) (o *replay.Opening, whenUp func()) {
+	if p.opener.opened == nil {
+		return nil, nil
+	}
+	isPoll := p.source.can.Poll > 0
+	if p.opener.awaitsReplay {
+		o = replay.NewOpening(p.opener.opened, isPoll)
+	}
+	begin := func() {
+		p.source.template.hit(p.scope.topic, time.Now())
+		if p.opener.awaitsReplay {
+			o.Begin()
+		} else {
+			p.opener.opened()
+		}
+	}
+	owesState := isPoll || p.source.Snapshot != "" && !resumed
+	if owesState || p.conn.reader.isWaiting {
+		return o, begin
+	}
+	begin()
+	return o, nil
+}

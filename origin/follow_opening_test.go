@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"freshet/origin/internal/replay"
 	"freshet/origin/sse"
 )
 
@@ -74,7 +75,7 @@ func TestInterruptedReplayOpensNothing(t *testing.T) {
 				again := o.WantRequest("1")
 				wantOpen(3*time.Second, false)
 				again.Open().Event("2", "new")
-				wantOpen(replayQuiet, true)
+				wantOpen(replay.Quiet, true)
 				l.Want(t, "a 1 old", "a 2 new")
 			})
 		})

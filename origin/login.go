@@ -113,7 +113,7 @@ func (s *Source) newSession() *login.Session {
 	}
 	settings := login.Settings{Polled: s.can.Poll > 0, NoReuse: s.Login.NoReuse}
 	settings.Request = func(ctx context.Context) (*login.Grant, error) {
-		return s.Login.request(ctx, cmp.Or(s.Login.Client, s.clients.newest()), s.IdleTimeout)
+		return s.Login.request(ctx, cmp.Or(s.Login.Client, s.clients.Newest()), s.IdleTimeout)
 	}
 	return s.Login.shared.NewSession(settings)
 }

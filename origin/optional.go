@@ -2,14 +2,14 @@ package origin
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"freshet/origin/sse"
 	"freshet/ringbuf"
 )
 
-// This file has every optional method that a Source looks for. Their names and signatures are API.
+// This file has every optional method that a Source looks for, except that in internal/clientpool.
+// Their names and signatures are API.
 
 // optionals has what a Source's Sink, Log, Store, Index and KeyPlan can do beyond those interfaces. A field is nil if
 // they cannot.
@@ -133,12 +133,6 @@ type replayedLog interface {
 	// Replays is called before the events that follow the cursor with which Run began, if the origin has proven
 	// that none is missing. It may commit events.
 	Replays(ctx context.Context)
-}
-
-// A cloningTransport is that of Source.Client. A copy that is an io.Closer is closed after its last use.
-type cloningTransport interface {
-	// Clone returns a transport with the same settings and no connections.
-	Clone() http.RoundTripper
 }
 
 // A messagingPlan says more about the messages of a KeyPlan.

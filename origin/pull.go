@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"freshet/origin/internal/clientpool"
 	"freshet/origin/internal/continuity"
 	"freshet/origin/internal/health"
 )
@@ -83,7 +84,7 @@ func (p *pull) run(ctx context.Context) error {
 	defer p.scope.countOpen(false)
 	defer p.repair.stop()
 	for wait := time.Until(p.pause.until); p.await(ctx, wait) == nil; {
-		client := p.source.clients.acquire()
+		client := p.source.clients.Acquire()
 		p.caller.client = client.Client
 		isRetry := p.opener.wasCutShort
 		err := p.stream(ctx)
@@ -140,9 +141,9 @@ func (p *pull) run(ctx context.Context) error {
 }
 
 // release ends the use of an attempt's client. With retire, the next attempt gets a new connection.
-func (p *pull) release(client *pooledClient, retire bool) {
+func (p *pull) release(client *clientpool.Client, retire bool) {
 	p.caller.client = nil
-	p.source.clients.release(client, retire)
+	p.source.clients.Release(client, retire)
 }
 
 func (p *pull) url() string {
@@ -251,7 +252,8 @@ func (p *pull) stream(ctx context.Context) (err error) {
 	}
 	err = p.in.loop.read(ctx, connection, opening, resume != "" && p.source.can.Resume)
 	stopReading()
-	if isInterrupted := opening.finish(err, p.opener.wasCutShort); isInterrupted {
+	wasAskedFor := errors.Is(err, errEnded) || errors.Is(err, errTopicEnded) || errors.Is(err, errReconnect)
+	if isInterrupted := opening.Finish(err, wasAskedFor, p.opener.wasCutShort); isInterrupted {
 		p.opener.wasCutShort, p.opener.everOpen = true, wasOpen
 	}
 	if p.conn.reader.isWaiting {

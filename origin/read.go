@@ -10,6 +10,7 @@ import (
 	"freshet/origin/internal/queue"
 	"freshet/origin/internal/reconciler"
 	"freshet/origin/internal/repeats"
+	"freshet/origin/internal/replay"
 	"freshet/origin/sse"
 )
 
@@ -66,7 +67,7 @@ type readLoop struct {
 
 // read delivers the messages of a connection until it ends. Commits run under ctx, so that the end
 // of the connection leaves none in doubt.
-func (rl *readLoop) read(ctx, connection context.Context, opening *opening, isReplaying bool) error {
+func (rl *readLoop) read(ctx, connection context.Context, opening *replay.Opening, isReplaying bool) error {
 	rl.receiver.followReader() // a log knows its place before the first message
 	var replayBegan time.Time
 	maxEvents := queue.MaxBatchEvents
@@ -87,7 +88,7 @@ func (rl *readLoop) read(ctx, connection context.Context, opening *opening, isRe
 		if rl.conn.reader.ahead != nil && ctx.Err() != nil { // a successor asks the origin again
 			return context.Cause(ctx)
 		}
-		opening.noteReceived()
+		opening.NoteReceived()
 		rl.scope.health.Received(isReplaying)
 
 		// Turn what is waiting into one batch, and commit that.
@@ -121,8 +122,8 @@ func (rl *readLoop) read(ctx, connection context.Context, opening *opening, isRe
 		rl.scope.health.Handled(health.Batch{
 			Arrived: rl.conn.arrived, IsHeard: isHeard, HasNext: isBusy, IsReplaying: owesReplay, CatchUp: rl.translator.fetches.catchUpTime(),
 		})
-		if !isBusy || !opening.includes(next.arrived) {
-			opening.noteCommitted(rl.conn.reader.isInMessage)
+		if !isBusy || !opening.Includes(next.arrived) {
+			opening.NoteCommitted(rl.conn.reader.isInMessage)
 		}
 	}
 }

@@ -136,11 +136,11 @@ func (rp *repairer) requestIfDue(ctx context.Context) (dueAt time.Time) {
 		results <- response{err: err}
 		return time.Time{}
 	}
-	client := s.clients.acquire()
+	client := s.clients.Acquire()
 	request.Client = client.Client
 	go func() {
 		result := s.loadSnapshot(ctx, request)
-		s.clients.release(client, false)
+		s.clients.Release(client, false)
 		results <- result
 	}()
 	return time.Time{}

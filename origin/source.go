@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"freshet/origin/internal/clientpool"
 	"freshet/origin/internal/continuity"
 	"freshet/origin/internal/queue"
 	"freshet/origin/internal/steady"
@@ -208,7 +209,7 @@ type Source struct {
 
 	once     sync.Once
 	err      error // set if a field above is invalid
-	clients  clientPool
+	clients  clientpool.Pool
 	isPrompt bool            // Retry was not set
 	template *templateTopics // the topics of Template
 	lag      lag             // for Run
@@ -316,7 +317,7 @@ func (s *Source) setUp() error {
 		}
 		def(&s.Throttle, new(Throttle))
 		s.setUpOptionals()
-		s.clients.current = &pooledClient{Client: s.newClient(), isOwn: s.Client == nil}
+		s.clients.Start(s.newClient(), s.Client == nil)
 		s.fetchLimiter = rate.NewLimiter(fetchRate, fetchBurst)
 		s.template = newTemplateTopics(s.MaxPulls, s.MissRate, s.MissFor)
 	})

@@ -125,7 +125,7 @@ func (s *Source) request(url, topic, after string) Request {
 	}
 	r := Request{
 		URL: url, After: after, Failure: s.failure, Expand: func(text string) string { return text },
-		Header: header, Client: s.clients.newest(), IdleTimeout: s.IdleTimeout,
+		Header: header, Client: s.clients.Newest(), IdleTimeout: s.IdleTimeout,
 	}
 	_, r.MaxMessage = s.messageLimit()
 	if s.Template != "" {

@@ -1,4 +1,5 @@
-package origin
+// Package replay decides when the events that a connection begins with are over.
+package replay
 
 import (
 	"errors"
@@ -8,10 +9,10 @@ import (
 	"time"
 )
 
-// A stream does not say where its replay ends. It counts as over when the stream has been quiet for replayQuiet, or
+// A stream does not say where its replay ends. It counts as over when the stream has been quiet for Quiet, or
 // has been read for replayLimit. In the middle of a message more is on its way, so only replayMessageLimit applies.
 const (
-	replayQuiet        = 30 * time.Millisecond
+	Quiet              = 30 * time.Millisecond
 	replayLimit        = 250 * time.Millisecond
 	replayMessageLimit = 2 * time.Second
 )
@@ -27,19 +28,10 @@ const (
 	replayInterrupted // it has ended, and more may have been on its way
 )
 
-// An opener is the callback for a pull's connections, and says when to call it.
-type opener struct {
-	opened       func() // is called for each connection; nil = nobody waits for the first
-	awaitsReplay bool   // see FollowFrom
-
-	everOpen    bool
-	wasCutShort bool // an opening has ended as replayInterrupted
-}
-
-// An opening reports that a connection has opened, once what it begins with is committed. Until then, subscribers
+// An Opening reports that a connection has opened, once what it begins with is committed. Until then, subscribers
 // would take an empty or old state for the current one. It never reports during a commit, however long that takes.
 // It may be nil, and then does nothing.
-type opening struct {
+type Opening struct {
 	// Static after construction.
 	report func()        // reports once, and returns only when that is done
 	limit  time.Duration // 0 = the first response is all
@@ -48,52 +40,33 @@ type opening struct {
 
 	// Guarded by mu.
 	mu    sync.Mutex
-	began time.Time   // zero = begin was not called
+	began time.Time   // zero = Begin was not called
 	timer *time.Timer // calls report; nil = it does not run
 	stage replayStage
 	isDue bool // report has been called, or is about to be
 }
 
-// newOpening returns the opening of a connection, or nil if nobody waits for its replay. whenUp is for the pull's health.
-func (p *pull) newOpening(resumed bool) (o *opening, whenUp func()) {
-	if p.opener.opened == nil {
-		return nil, nil
+// NewOpening returns an Opening that reports by calling opened.
+func NewOpening(opened func(), isPoll bool) *Opening {
+	o := &Opening{limit: replayLimit}
+	if isPoll {
+		o.limit = 0
 	}
-	isPoll := p.source.can.Poll > 0
-	if p.opener.awaitsReplay {
-		o = &opening{limit: replayLimit}
-		if isPoll {
-			o.limit = 0
-		}
-		o.report = sync.OnceFunc(func() {
-			p.opener.opened()
-			o.isReported.Store(true)
-		})
-	}
-	begin := func() {
-		p.source.template.hit(p.scope.topic, time.Now())
-		if p.opener.awaitsReplay {
-			o.begin()
-		} else {
-			p.opener.opened()
-		}
-	}
-	owesState := isPoll || p.source.Snapshot != "" && !resumed
-	if owesState || p.conn.reader.isWaiting {
-		return o, begin
-	}
-	begin()
-	return o, nil
+	o.report = sync.OnceFunc(func() {
+		opened()
+		o.isReported.Store(true)
+	})
+	return o
 }
 
-// begin starts the time for the replay. Any goroutine may call it.
-func (o *opening) begin() { o.update(func() { o.began = time.Now() }) }
+// Begin starts the time for the replay. Any goroutine may call it.
+func (o *Opening) Begin() { o.update(func() { o.began = time.Now() }) }
 
-// noteReceived is called when messages have come.
-func (o *opening) noteReceived() { o.update(func() { o.stage = replayCommitting }) }
+// NoteReceived is called when messages have come.
+func (o *Opening) NoteReceived() { o.update(func() { o.stage = replayCommitting }) }
 
-// includes reports whether a message that has arrived at a time is part of the replay.
-func (o *opening) includes(arrived time.Time) bool {
+// Includes reports whether a message that has arrived at a time is part of the replay.
+func (o *Opening) Includes(arrived time.Time) bool {
 	if o == nil || o.isReported.Load() {
 		return false
 	}
@@ -102,8 +75,8 @@ func (o *opening) includes(arrived time.Time) bool {
 	return arrived.Before(o.began.Add(o.limit))
 }
 
-// noteCommitted is called when the complete messages of the replay so far are committed.
-func (o *opening) noteCommitted(isInMessage bool) {
+// NoteCommitted is called when the complete messages of the replay so far are committed.
+func (o *Opening) NoteCommitted(isInMessage bool) {
 	o.update(func() {
 		o.stage = replayIdle
 		if isInMessage {
@@ -112,11 +85,11 @@ func (o *opening) noteCommitted(isInMessage bool) {
 	})
 }
 
-// finish is called when the connection has ended. If that has interrupted the replay, the next connection
-// reports instead. isRetry says that an earlier one was interrupted.
-func (o *opening) finish(why error, isRetry bool) (isInterrupted bool) {
+// Finish is called when the connection has ended. If that has interrupted the replay, the next connection
+// reports instead. wasAskedFor says that a message has ended it, and isRetry that an earlier one was interrupted.
+func (o *Opening) Finish(why error, wasAskedFor, isRetry bool) (isInterrupted bool) {
 	o.update(func() {
-		if o.isDue || o.stage.isCompletedBy(why, isRetry) {
+		if o.isDue || o.stage.isCompletedBy(why, wasAskedFor, isRetry) {
 			o.stage = replayComplete
 		} else {
 			o.stage, isInterrupted = replayInterrupted, true
@@ -126,8 +99,7 @@ func (o *opening) finish(why error, isRetry bool) (isInterrupted bool) {
 }
 
 // isCompletedBy reports whether a connection that ends at this stage had no more to deliver.
-func (s replayStage) isCompletedBy(end error, isRetry bool) bool {
-	wasAskedFor := errors.Is(end, errEnded) || errors.Is(end, errTopicEnded) || errors.Is(end, errReconnect)
+func (s replayStage) isCompletedBy(end error, wasAskedFor, isRetry bool) bool {
 	switch s {
 	case replayInMessage: // some origins never end their last line
 		return isRetry && errors.Is(end, io.EOF)
@@ -139,7 +111,7 @@ func (s replayStage) isCompletedBy(end error, isRetry bool) bool {
 }
 
 // update makes a change, and then reports, or sets the timer.
-func (o *opening) update(change func()) {
+func (o *Opening) update(change func()) {
 	if o == nil || o.isReported.Load() {
 		return
 	}
@@ -162,13 +134,13 @@ func (o *opening) update(change func()) {
 }
 
 // timeLeft returns when to report if nothing more happens. The caller holds mu.
-func (o *opening) timeLeft() (wait time.Duration, mayReport bool) {
+func (o *Opening) timeLeft() (wait time.Duration, mayReport bool) {
 	if o.began.IsZero() {
 		return 0, false
 	}
 	switch o.stage {
 	case replayIdle:
-		return min(replayQuiet, o.limit-time.Since(o.began)), true
+		return min(Quiet, o.limit-time.Since(o.began)), true
 	case replayInMessage:
 		return replayMessageLimit - time.Since(o.began), true
 	case replayComplete:
