@@ -1,38 +1,11 @@
-// Package origin connects the services that have events with relays.
+// Package origin has Publisher, Feed and Token, with which a service gets its events to relays and their viewers.
 //
-//	                  pulled                        pushed
-//	origin <-- Transport -- Source --> Sink
-//	                                               Publisher --> POST to a relay
-//	Feed (http.Handler)  <---  Source, browsers
+// A Publisher posts events to a relay: one at a time, or thousands a second over a request that stays open (Stream) or
+// in batches (Batcher). With a Feed, a service serves its events itself: to relays that pull them, or to browsers while
+// there is no relay. A service gives each user a Token, with which the user can read private topics.
 //
-// A Source pulls an origin's stream of Server-Sent Events into a relay, which it knows as a Sink. That is the stream of
-// one topic, one stream whose events name their topics, or a stream for each topic that somebody wants. After every
-// failure the Source reconnects and resumes. It recognises the events that the origin then repeats, and reports lost
-// ones as a gap.
-//
-// Every kind of origin takes the same path:
-//
-//	Transport --> queue --> Fail, Skip --> Mapper or Transform --outputs--> merging, repeats, gaps --> batch --> Sink
-//
-// The queue takes what arrives during a commit, so that one batch has it all (reader_ahead.go, internal/queue). Rules about
-// time go by when a message arrived. A message becomes a list of outputs (output.go). What is no event is counted and explained in one place (drop.go),
-// and a loss takes one way to its topics (gap.go). State machines without I/O decide whether the feed is up and when it
-// reconnects (internal/health), where it resumes and whether events were lost (internal/continuity, through resume.go),
-// and what a KeyPlan subscribes to (internal/reconciler).
-//
-// Patches are applied here, so logs hold only complete values. After a loss, the state is repaired from a
-// snapshot's URL, or from the values that the origin sends again.
-//
-// A Transport declares its Capabilities, and the Source derives from them how to resume and what a
-// reconnect means. HTTPStream and HTTPPoll are here. Those with dependencies have packages of their
-// own (websocket, redis, nats), as does the Mapper (mapping), so a program that only publishes links
-// none of them.
-//
-// Publisher and Feed are for origin services. A Publisher posts events to a relay: one at a time, or thousands a second
-// over a request that stays open (Stream) or in batches (Batcher). With a Feed, a service serves its events itself: to
-// relays that pull them, or to browsers while there is no relay.
-//
-// A service gives each user a Token, with which the user can read private topics.
+//	pushed   Publisher --> POST to a relay
+//	pulled   Feed (http.Handler), or any origin <-- Transport -- Source --> Sink
 //
 // # HTTP/3
 //
@@ -47,13 +20,25 @@
 // Set MaxIdleTimeout, because UDP does not report a dead relay. A Publisher also detects one through AttemptTimeout,
 // and a Source through IdleTimeout.
 //
+// # Inside a relay
+//
+// A Source pulls an origin's stream of Server-Sent Events into a relay, which it knows as a Sink. That is the stream of
+// one topic, one stream whose events name their topics, or a stream for each topic that somebody wants. After every
+// failure the Source reconnects and resumes. It recognises the events that the origin then repeats, and reports lost
+// ones as a gap. Patches are applied here, so logs hold only complete values. After a loss, the state is repaired from
+// a snapshot's URL, or from the values that the origin sends again. pull_parts.go has the path of a message.
+//
+// A Transport declares its Capabilities, and the Source derives from them how to resume and what a
+// reconnect means. HTTPStream and HTTPPoll are here. Those with dependencies have packages of their
+// own (websocket, redis, nats), as does the Mapper (mapping), so a program that only publishes links
+// none of them.
+//
 // # Who owns what
 //
 // Source.Run, Source.Follow and Publisher.Publish use the caller's goroutine. Each connection has one more, which
-// reads it. With a KeyPlan or while a gap
-// is deferred, another one waits for the origin meanwhile (caller.go). A Stream owns one goroutine from the
-// first Send until Close returns, and a Batcher one while it has items to send. A Feed has none. Each pull of a Source
-// has its own connection and state, so a slow or broken feed affects no other.
+// reads it. With a KeyPlan or while a gap is deferred, another one waits for the origin meanwhile. A Stream owns one
+// goroutine from the first Send until Close returns, and a Batcher one while it has items to send. A Feed has none.
+// Each pull of a Source has its own connection and state, so a slow or broken feed affects no other.
 //
 // # What is promised
 //

@@ -7,29 +7,38 @@ import (
 	"freshet/origin/internal/repeats"
 )
 
+// Every kind of origin takes the same path. Calls go to the right, and only results come back:
+//
+//	pull --> readLoop --> receiver --> translator --outputs--> applier --> merger --> committer --> gapWriter --> Sink
+//
+// A queue takes what arrives during a commit, so that one batch has it all (internal/queue). Rules about time go by
+// when a message arrived. What is no event is counted and explained in one place (scope_drop.go). State machines
+// without I/O decide whether the feed is up and when it reconnects (internal/health), where it resumes and whether
+// events were lost (internal/continuity), and what a KeyPlan subscribes to (internal/reconciler).
+
 // inbound has the parts from a connection to outputs. Each knows only later ones, and those of outbound.
 type inbound struct {
-	loop       readLoop
-	receiver   receiver
-	resumer    resumer
-	translator translator
-	waiter     waiter
-	planner    keyPlanner
+	loop       readLoop   // read*.go: from the queue to batches
+	receiver   receiver   // receive.go: the steps of one message
+	resumer    resumer    // resume.go: the losses that ids and reconnects show
+	translator translator // translate*.go: Fail, Skip, and the Mapper or Transform
+	waiter     waiter     // wait.go: what is due while the origin is silent
+	planner    keyPlanner // key_plan*.go: subscriptions
 }
 
 // outbound has the parts from outputs to the Sink. Each knows only later ones.
 type outbound struct {
-	applier   applier
-	differ    differ
-	remover   remover
-	merger    merger
-	commits   committer
-	dedup     deduplicator
-	repairer  repairer
-	ownership ownership
-	gaps      gapWriter
-	position  position
-	store     stateReader
+	applier   applier      // apply*.go: items, snapshots and control events
+	differ    differ       // diff*.go: a response against the state
+	remover   remover      // remove.go: the keys that a snapshot lacks
+	merger    merger       // merge*.go: patches
+	commits   committer    // commit*.go: the batch
+	dedup     deduplicator // dedup.go: repeats
+	repairer  repairer     // repair*.go: requests for the SnapshotURL
+	ownership ownership    // ownership.go: the keys of shared topics
+	gaps      gapWriter    // gap*.go: which topics get a gap, and when
+	position  position     // position.go: where to resume
+	store     stateReader  // store.go: the topics' state
 }
 
 func (p *pull) wireInbound() {
