@@ -4,8 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-
-	"freshet/origin/sse"
 )
 
 // hasWholeValues reports whether a snapshot only restates keys, so that the state goes on keeping the
@@ -13,20 +11,6 @@ import (
 func (s *Source) hasWholeValues(outputs []Output) bool {
 	unkeyed := func(o Output) bool { return o.Kind == OutputItem && o.Event.Key == "" }
 	return s.Transform != nil || s.Updates != "" && !slices.ContainsFunc(outputs, unkeyed)
-}
-
-// A listing is what a snapshot says about one topic.
-type listing struct {
-	keys     map[uint64]bool // hashed
-	items    int
-	withheld bool   // an item is not published
-	witness  string // a key of the state whose item has an id: it shows whether the snapshot was a repeat
-
-	shared bool // another feed writes to the topic
-
-	// From before the snapshot.
-	before map[string]sse.Event
-	owed   []uint64
 }
 
 // listings returns a listing for each topic of a message's snapshots.

@@ -12,7 +12,8 @@ import (
 )
 
 // An origin that cannot replay often sends all its values again, with the ids that they had. They are repeats, but
-// after a gap they also say that those values still hold. This file alone decides what is published again for that:
+// after a gap they also say that those values still hold. This file, with applier.reportResendable, decides what is
+// published again for that:
 //
 //	a key's value   if the state has just that value, and it is outdated
 //	a snapshot      always, with the repeats that follow it in its topic

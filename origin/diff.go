@@ -1,7 +1,6 @@
 package origin
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -227,19 +226,4 @@ func (df *differ) restateEmpty(topic string, state State) {
 		}
 	}
 	df.commits.batch.restate(topic, Restatement{Empty: true})
-}
-
-// produces reports whether the feed could have published an event. A Transform could have published any.
-func (s *Source) produces(topic string, e sse.Event) bool {
-	return s.Mapper == nil || s.Mapper.Produces(topic, e)
-}
-
-func sameValue(a, b sse.Event) bool {
-	return a.Type == b.Type && (bytes.Equal(a.Data, b.Data) || bytes.Equal(wireForm(a), wireForm(b)))
-}
-
-// wireForm returns an event as a log keeps it, with normalised line ends.
-func wireForm(e sse.Event) []byte {
-	body, _ := e.AppendBody(nil) // the Sink refuses an event that cannot be encoded
-	return body
 }

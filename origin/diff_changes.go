@@ -82,13 +82,6 @@ func (df *differ) reconcileChanges(topic string, items []sse.Event, state State,
 
 const refreshesPerTTL = 10
 
-func (s *Source) keyTTL(topic string) time.Duration {
-	if store := s.optional.expiry; store != nil {
-		return store.KeyTTL(topic)
-	}
-	return 0
-}
-
 // A refreshRound has the keys of a topic that were published since a time.
 type refreshRound struct {
 	began time.Time

@@ -75,7 +75,8 @@ func (df *differ) applyResponse(ctx context.Context) (err error) {
 			return err
 		}
 		isWhole = isWhole && isComplete
-		if states[i].Partial && isComplete && len(items[topic]) == 0 && !df.commits.batch.has(topic) && !df.scope.shares(ctx, topic) {
+		hasNoEvent := len(items[topic]) == 0 && !df.commits.batch.has(topic)
+		if states[i].Partial && isComplete && hasNoEvent && !df.scope.shares(ctx, topic) {
 			emptied = append(emptied, topic)
 		}
 	}
@@ -219,7 +220,8 @@ func (df *differ) itemsByTopic(ctx context.Context, outputs []Output) (items map
 // It is also false if a truncated response leaves a mark.
 func (df *differ) reconcileLost(ctx context.Context, topic string, items []sse.Event, state State, isLossy, isTruncated bool) (isComplete bool, err error) {
 	streamed, isShared := df.repair.streamed.of(topic), df.scope.shares(ctx, topic)
-	list, state, withheld := streamed.prevail(items, state, func(e sse.Event) bool { return isShared && df.ownership.isForeign(topic, e) })
+	isForeign := func(e sse.Event) bool { return isShared && df.ownership.isForeign(topic, e) }
+	list, state, withheld := streamed.prevail(items, state, isForeign)
 	for i := range list {
 		df.ownership.claim(topic, &list[i])
 	}

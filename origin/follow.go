@@ -96,7 +96,8 @@ func (s *Source) follow(ctx context.Context, topic string, at Bookmark, open boo
 		return answer
 	}
 	s.template.keepPause(topic, pause{later(p.pause.until, p.caller.advised), p.pause.failures})
-	s.template.release(topic, place{bookmark: p.out.position.continuity.Bookmark(), newest: p.out.position.newest, silence: p.scope.health.Silence()})
+	reached := &p.out.position
+	s.template.release(topic, place{bookmark: reached.continuity.Bookmark(), newest: reached.newest, silence: p.scope.health.Silence()})
 	return nil
 }
 

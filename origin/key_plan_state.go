@@ -1,9 +1,7 @@
 package origin
 
 import (
-	"bytes"
 	"context"
-	"hash/maphash"
 	"time"
 
 	"freshet/origin/internal/reconciler"
@@ -104,15 +102,4 @@ func (k *plannedKeys) noteValues(events []sse.Event, hasDoubts bool) {
 			k.socket.Committed(e.Key, digestOf(e.Data))
 		}
 	}
-}
-
-var digestSeed = maphash.MakeSeed()
-
-// digestOf is the same for data and for what a log makes of it, which has other line ends.
-func digestOf(data []byte) uint64 {
-	if bytes.IndexByte(data, '\r') >= 0 {
-		data = bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))
-		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
-	}
-	return maphash.Bytes(digestSeed, data)
 }

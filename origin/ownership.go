@@ -105,3 +105,8 @@ func (ow *ownership) hasForeignKeys(topic string, state State) bool {
 		return e.Key != "" && !e.Remove && ow.isForeign(topic, e)
 	})
 }
+
+// produces reports whether the feed could have published an event. A Transform could have published any.
+func (s *Source) produces(topic string, e sse.Event) bool {
+	return s.Mapper == nil || s.Mapper.Produces(topic, e)
+}

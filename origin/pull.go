@@ -18,9 +18,9 @@ import (
 )
 
 // A pull keeps one stream of a feed open: it connects, has its parts deliver the events, and after a failure
-// reconnects and resumes. It belongs to the goroutine in run; others use only its scope's health and lag.
+// reconnects and resumes. It and its parts belong to the goroutine in run.
 type pull struct {
-	// What its parts share. None of these knows a part.
+	// What its parts share.
 	source *Source
 	scope  scope
 	conn   connState
@@ -192,6 +192,19 @@ func (p *pull) final(ctx context.Context, err error) bool {
 	return false
 }
 
+// checkEnd is for a topic that has ended while nobody pulled it. If the origin was not asked for a replay, the
+// topic's last events may be missing.
+func (p *pull) checkEnd(ctx context.Context) error {
+	at := &p.out.position
+	if !p.opener.awaitsReplay || at.newest == "" {
+		return nil
+	}
+	if loss := cmp.Or(at.continuity.Opened(""), at.continuity.Event()); loss != continuity.None {
+		return p.out.gaps.gap(ctx, p.scope.topic, at.holeHere(gapReason(loss)))
+	}
+	return nil
+}
+
 // reason removes the URL from an HTTP client's error, since it may name a topic or contain a secret.
 func reason(err error) error {
 	var u *url.Error
@@ -266,18 +279,6 @@ func (p *pull) stream(ctx context.Context) (err error) {
 		}
 	}
 	return err
-}
-
-// checkEnd is for a topic that has ended while nobody pulled it. If the origin was not asked for a replay, the
-// topic's last events may be missing.
-func (p *pull) checkEnd(ctx context.Context) error {
-	if !p.opener.awaitsReplay || p.out.position.newest == "" {
-		return nil
-	}
-	if loss := cmp.Or(p.out.position.continuity.Opened(""), p.out.position.continuity.Event()); loss != continuity.None {
-		return p.out.gaps.gap(ctx, p.scope.topic, p.out.position.holeHere(gapReason(loss)))
-	}
-	return nil
 }
 
 // begin is called when a connection is made.

@@ -12,7 +12,8 @@ import (
 )
 
 // A relay moves a feed that its origin refuses. This file tells it of refusals, and lends it the pause between two
-// attempts, in which another relay can try the origin without reading at the same time.
+// attempts, in which another relay can try the origin without reading at the same time. It also handles an origin
+// that refuses only an id, or some keys.
 
 // judge is called when an attempt has ended, before health.Ended.
 func (p *pull) judge(err error) (_ health.Verdict, cause error) {

@@ -14,32 +14,6 @@ import (
 	"freshet/origin/sse"
 )
 
-// A Reader is one connection of a Transport, or of Source.Open. It returns the origin's messages as
-// events.
-//
-// A Reader of a log should also have the method Behind() bool, which reports whether the origin had
-// more messages than Next last returned. It tells the Source where the backlog behind a gap ends.
-//
-// A Reader should also have the method MayReadAhead() bool, which is called first, and then after each Next.
-// While it returns true, the Source calls Next again during a commit, on another goroutine, and commits together all
-// that has come meanwhile. The events must then stay valid, and Next must return when its context ends. Without that
-// method the Source commits the events before it calls Next again, so each call costs a round trip between relays.
-type Reader interface {
-	// Next waits for the next event, and returns it with those that have already come after it, a few hundred events at
-	// most. They are committed together.
-	//
-	// The record sets the event's Topic and ID; the ID is the same for every reader. If the log has lost records, an
-	// event of type sse.TypeGap without a Topic comes before the record after them.
-	//
-	// After an error, the log is opened again. If the origin refused, the error has a method HTTPStatus() int.
-	Next(ctx context.Context) ([]sse.Event, error)
-	// Place returns the place after the last event that Next returned; before the first call, the place where the
-	// reader began. Every relay can give it to Open.
-	Place() string
-	// Close closes the connection.
-	Close()
-}
-
 // A replay comes at once, so its lag grows with the connection's age. It is over when the lag
 // is at most that age divided by replayLagDivisor.
 const replayLagDivisor = 4
@@ -120,7 +94,8 @@ func (rl *readLoop) read(ctx, connection context.Context, opening *replay.Openin
 		owesReplay := isReplaying && rl.conn.queue.Lag() > time.Since(cmp.Or(replayBegan, began))/replayLagDivisor
 		isReplaying = owesReplay || isReplaying && !hasEvents
 		rl.scope.health.Handled(health.Batch{
-			Arrived: rl.conn.arrived, IsHeard: isHeard, HasNext: isBusy, IsReplaying: owesReplay, CatchUp: rl.translator.fetches.catchUpTime(),
+			Arrived: rl.conn.arrived, IsHeard: isHeard, HasNext: isBusy, IsReplaying: owesReplay,
+			CatchUp: rl.translator.fetches.catchUpTime(),
 		})
 		if !isBusy || !opening.Includes(next.arrived) {
 			opening.NoteCommitted(rl.conn.reader.isInMessage)

@@ -3,7 +3,6 @@ package origin
 import (
 	"context"
 	"fmt"
-	"hash/fnv"
 	"maps"
 	"slices"
 
@@ -34,13 +33,6 @@ const (
 	maxSavedRemovals = 10_000
 	anyTopic         = "" // in Removals: there were more than maxSavedRemovals
 )
-
-// hashKey is part of the stored format.
-func hashKey(key string) uint64 {
-	h := fnv.New64a()
-	h.Write([]byte(key))
-	return h.Sum64()
-}
 
 // A remover commits the removals of the keys that a snapshot lacks.
 type remover struct {
@@ -175,13 +167,18 @@ func (rm *remover) removeOwed(ctx context.Context, topics []string, before []Sta
 	return nil
 }
 
-// byKeyHash returns the newest event of each key, be it a value or a removal.
-func byKeyHash(events []sse.Event) map[uint64]sse.Event {
-	newest := make(map[uint64]sse.Event, len(events))
-	for _, e := range events {
-		newest[hashKey(e.Key)] = e
-	}
-	return newest
+// A listing is what a snapshot says about one topic.
+type listing struct {
+	keys     map[uint64]bool // hashed
+	items    int
+	withheld bool   // an item is not published
+	witness  string // a key of the state whose item has an id: it shows whether the snapshot was a repeat
+
+	shared bool // another feed writes to the topic
+
+	// From before the snapshot.
+	before map[string]sse.Event
+	owed   []uint64
 }
 
 // removeUnlisted commits the removals of a snapshot. If it was dropped as a repeat, those are only the

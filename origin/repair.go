@@ -24,7 +24,7 @@ import (
 // meanwhile, and a successor finds the loss again. Since an origin may not repeat its own gap, a successor also
 // requests a response if a log has such a gap.
 //
-// This file has the order of those steps. repair_request.go gets a response, and diff_repair.go commits it.
+// This file chooses the gap. repair_request.go gets a response, and diff_repair.go commits it.
 
 const (
 	repairWait = 2 * time.Second // how long the stream waits for a response

@@ -18,10 +18,10 @@ type scope struct {
 	topic  string // of all events; "" = each event names its own
 	urls   []string
 	log    *slog.Logger
-	level  slog.Level // for log lines about normal changes
-	health *health.Monitor
-	lag    *lag
-	isOpen bool // it counts as an open stream
+	level  slog.Level      // for log lines about normal changes
+	health *health.Monitor // any goroutine may use it
+	lag    *lag            // any goroutine may use it
+	isOpen bool            // it counts as an open stream
 }
 
 // foreignTopic says why address refuses a topic.

@@ -1,12 +1,16 @@
 package origin
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"hash/fnv"
+	"hash/maphash"
 	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"freshet/origin/internal/health"
 	"freshet/origin/sse"
@@ -166,4 +170,48 @@ func (s State) without(isLeftOut func(sse.Event) bool) State {
 	newer := slices.DeleteFunc(slices.Clone(s.Events[s.Outdated:]), isLeftOut)
 	s.Events, s.Outdated = append(outdated, newer...), len(outdated)
 	return s
+}
+
+// hashKey is part of the stored format.
+func hashKey(key string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(key))
+	return h.Sum64()
+}
+
+// byKeyHash returns the newest event of each key, be it a value or a removal.
+func byKeyHash(events []sse.Event) map[uint64]sse.Event {
+	newest := make(map[uint64]sse.Event, len(events))
+	for _, e := range events {
+		newest[hashKey(e.Key)] = e
+	}
+	return newest
+}
+
+func sameValue(a, b sse.Event) bool {
+	return a.Type == b.Type && (bytes.Equal(a.Data, b.Data) || bytes.Equal(wireForm(a), wireForm(b)))
+}
+
+// wireForm returns an event as a log keeps it, with normalised line ends.
+func wireForm(e sse.Event) []byte {
+	body, _ := e.AppendBody(nil) // the Sink refuses an event that cannot be encoded
+	return body
+}
+
+var digestSeed = maphash.MakeSeed()
+
+// digestOf is the same for data and for what a log makes of it, which has other line ends.
+func digestOf(data []byte) uint64 {
+	if bytes.IndexByte(data, '\r') >= 0 {
+		data = bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))
+		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
+	}
+	return maphash.Bytes(digestSeed, data)
+}
+
+func (s *Source) keyTTL(topic string) time.Duration {
+	if store := s.optional.expiry; store != nil {
+		return store.KeyTTL(topic)
+	}
+	return 0
 }
