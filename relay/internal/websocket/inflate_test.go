@@ -81,6 +81,17 @@ func TestRateLimitCountsTheInflatedSize(t *testing.T) {
 	})
 }
 
+func TestRateLimitCountsEmptyBlocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		message := compressed(strings.Repeat(emptyBlock, deflatedPerCost) + twice[0])
+		for publisher, third := range map[bool]string{false: "close 1008", true: "ack1"} {
+			p := newInflatingPuppet(t, Offer{})
+			p.publisher, p.session.config.Rate, p.session.config.MessageBytes = publisher, 1, bytesPerCost
+			want(t, p.feed(strings.Repeat(message, 3), 1000), "ack1", "ack1", third)
+		}
+	})
+}
+
 func TestInflatingStopsAtTheLimit(t *testing.T) {
 	_, violation := new(inflater).inflate([]byte(deflated(strings.Repeat(" ", 1<<20))[0]), func(size int64) *Closure {
 		if size > maxWindow {

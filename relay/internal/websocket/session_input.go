@@ -12,6 +12,10 @@ const (
 	burst        = 10 * time.Second // worth of Config.Rate may be used at once
 	bytesPerCost = 16 << 10         // a message counts once more for each so many bytes
 	keysPerCost  = 20               // and for each so many keys
+
+	// deflatedPerCost replaces bytesPerCost for the compressed form. A run of empty deflate blocks takes ten
+	// times as long to read as JSON of its size.
+	deflatedPerCost = 2 << 10
 )
 
 // input is the state of a session while it has a message to complete or to answer.
@@ -84,7 +88,7 @@ func (s *Session) handleFrame(f frame) {
 	switch {
 	case f.op == ws.OpClose:
 		s.closure = echoClose(f.payload)
-	case !s.charge(1 + max(len(f.payload), f.deflatedSize)/bytesPerCost):
+	case !s.charge(s.costOf(f)):
 		s.config.Exceeded(LimitRate)
 		s.closure = &Closure{ws.StatusPolicyViolation,
 			fmt.Sprintf("more than %d messages per second (limits.%s)", s.config.Rate, LimitRate)}
@@ -93,6 +97,15 @@ func (s *Session) handleFrame(f frame) {
 	case f.op == ws.OpText:
 		s.handleMessage(f.payload)
 	}
+}
+
+// costOf returns how many messages a frame counts for. Compression does not lower a publisher's throughput.
+func (s *Session) costOf(f frame) int {
+	extra := max(len(f.payload), f.deflatedSize) / bytesPerCost
+	if inflating := f.deflatedSize / deflatedPerCost; inflating > extra && !s.handler.MayPublish() {
+		extra = inflating
+	}
+	return 1 + extra
 }
 
 // epoch makes times monotonic integers.
