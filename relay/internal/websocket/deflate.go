@@ -1,8 +1,10 @@
 package websocket
 
 import (
+	"bytes"
 	"encoding/binary"
 	"net/http"
+	"slices"
 
 	"github.com/gobwas/ws"
 
@@ -27,17 +29,21 @@ type deflatingEncoder struct {
 	offer            Offer
 	keepsTopicsApart bool
 
-	// The client's window ends with last.text, once it has all that was appended. Uncompressed messages
+	// The client's window ends with last, once it has all that was appended. Uncompressed messages
 	// do not enter the window. beforeLast is what Discard restores.
 	last, beforeLast sentEvent
 }
 
 // A sentEvent is the message of an event, for the next one to refer to.
 type sentEvent struct {
-	topic string
-	text  []byte // empty = nothing may refer to it
-	head  int    // length of the text up to the end of the id
+	topic   string
+	head    []byte // the session's own copy of the text before members
+	members []byte // of the cachedEvent; nil = nothing may refer to the message
 }
+
+func (m *sentEvent) size() int { return len(m.head) + len(m.members) }
+
+func (m *sentEvent) appendTo(dst []byte) []byte { return append(append(dst, m.head...), m.members...) }
 
 // Compress accepts an offer in the headers of the response, and returns the encoder to use instead of
 // Encoder. With keepTopicsApart, no event refers to one of another topic.
@@ -52,63 +58,82 @@ func (e *deflatingEncoder) Discard() { e.last, e.beforeLast = e.beforeLast, e.la
 
 // AppendCompressed is Append for an event that may be compressed.
 func (e *deflatingEncoder) AppendCompressed(dst []byte, it *topic.Item) []byte {
-	// The uncompressed frame comes first. It stays if there is nothing better.
 	event := e.config.cache.get(it)
-	start := len(dst)
-	dst = event.appendFrame(dst, it)
-	text := payloadOf(dst[start:])
-	head := len(text) - len(event.members)
-
-	before := e.last
-	e.last = sentEvent{topic: it.Topic, text: e.beforeLast.text[:0], head: head}
-	e.beforeLast = before
-	isChained := len(text) <= maxChained && !e.offer.serverForgets
-	if isChained {
-		e.last.text = append(e.last.text, text...)
+	frameHead := event.head
+	if !event.hasHeadOf(it) {
+		frameHead = event.appendHead(dst[len(dst):], it)
+	}
+	e.last, e.beforeLast = e.beforeLast, e.last
+	sent := &e.last
+	sent.topic, sent.head, sent.members = it.Topic, append(sent.head[:0], payloadOf(frameHead)...), event.members
+	isChained := sent.size() <= maxChained && !e.offer.serverForgets
+	if !isChained {
+		sent.members = nil
 	}
 
-	if isChained && e.mayReferTo(before) {
-		end := len(dst)
-		dst = append(dst, before.text...) // as scratch space
-		text, dictionary := dst[end-len(text):end], dst[end:]
-		maskCommonEnds(dictionary[:before.head], text[:head])
-		if blocks := e.config.Deflate(dictionary, text); blocks != nil {
-			return appendDeflated(dst[:start], nil, blocks)
+	if isChained && e.mayReferTo(&e.beforeLast) {
+		dst = slices.Grow(dst, e.beforeLast.size()+sent.size())
+		if blocks := e.chainedBlocks(event, dst[len(dst):]); blocks != nil {
+			return appendDeflated(dst, nil, nil, blocks)
 		}
 	} else if e.offer.fitsWindow(len(event.members)) {
 		blocks := e.config.Deflate(nil, event.members)
 		if blocks != nil && len(blocks) < len(event.members) {
-			var buffer [256]byte
-			return appendDeflated(dst[:start], append(buffer[:0], text[:head]...), blocks)
+			return appendDeflated(dst, sent.head, nil, blocks)
 		}
 	}
 	if isChained { // it must enter the window, so that this client can share the next event with the others
-		return appendDeflated(dst[:start], e.last.text, []byte(emptyBlock))
+		return appendDeflated(dst, sent.head, sent.members, []byte(emptyBlock))
 	}
-	return dst
+	return event.appendFrame(dst, it)
+}
+
+// A deflatedEvent is an event's blocks for the stream that came first. It spares all streams with the same
+// two messages the masking and the lookup, which are a fifth of a delivery in a batch.
+type deflatedEvent struct {
+	beforeHead, head string
+	beforeMembers    []byte
+	blocks           []byte
+}
+
+func (d *deflatedEvent) isFor(before, sent *sentEvent) bool {
+	hasSameHeads := d.head == string(sent.head) && d.beforeHead == string(before.head)
+	return hasSameHeads && bytes.Equal(d.beforeMembers, before.members)
+}
+
+// chainedBlocks returns the last event, compressed against the one before it, or nil.
+func (e *deflatingEncoder) chainedBlocks(event *cachedEvent, scratch []byte) []byte {
+	before, sent := &e.beforeLast, &e.last
+	first := event.deflated.Load()
+	if first != nil && first.isFor(before, sent) {
+		return first.blocks
+	}
+	scratch = sent.appendTo(before.appendTo(scratch))
+	dictionary, text := scratch[:before.size()], scratch[before.size():]
+	maskCommonEnds(dictionary[:len(before.head)], text[:len(sent.head)])
+	blocks := e.config.Deflate(dictionary, text)
+	if first == nil && blocks != nil {
+		event.deflated.Store(&deflatedEvent{string(before.head), string(sent.head), before.members, blocks})
+		e.config.cache.count(before.size() + len(sent.head) + len(blocks))
+	}
+	return blocks
 }
 
 // mayReferTo reports whether the last event may be compressed against the one before it.
-func (e *deflatingEncoder) mayReferTo(before sentEvent) bool {
+func (e *deflatingEncoder) mayReferTo(before *sentEvent) bool {
 	if e.keepsTopicsApart && before.topic != e.last.topic {
 		return false
 	}
-	return len(before.text) > 0 && e.offer.fitsWindow(len(before.text)+len(e.last.text))
+	return before.members != nil && e.offer.fitsWindow(before.size()+e.last.size())
 }
 
 // maskCommonEnds overwrites with zeros, which JSON does not have, what two texts both begin and end with.
 func maskCommonEnds(a, b []byte) {
-	prefix := 0
-	for prefix < min(len(a), len(b)) && a[prefix] == b[prefix] {
-		prefix++
-	}
+	prefix := commonPrefix(a, b)
+	suffix := commonSuffix(a[prefix:], b[prefix:])
 	if prefix >= minMask {
 		clear(a[:prefix])
 		clear(b[:prefix])
-	}
-	suffix := 0
-	for prefix+suffix < min(len(a), len(b)) && a[len(a)-1-suffix] == b[len(b)-1-suffix] {
-		suffix++
 	}
 	if suffix >= minMask {
 		clear(a[len(a)-suffix:])
@@ -116,18 +141,43 @@ func maskCommonEnds(a, b []byte) {
 	}
 }
 
-// appendDeflated appends a compressed message: text of less than 64 KiB in a stored block (RFC 1951,
-// section 3.2.4), unless it is empty, and then blocks that end with flushMark.
-func appendDeflated(dst, stored, blocks []byte) []byte {
-	start := len(dst)
+// word is how many bytes are compared at once. Heads are compared for every delivery.
+const word = 8
+
+func commonPrefix(a, b []byte) (n int) {
+	most := min(len(a), len(b))
+	for n+word <= most && [word]byte(a[n:]) == [word]byte(b[n:]) {
+		n += word
+	}
+	for n < most && a[n] == b[n] {
+		n++
+	}
+	return n
+}
+
+func commonSuffix(a, b []byte) (n int) {
+	most := min(len(a), len(b))
+	for n+word <= most && [word]byte(a[len(a)-n-word:]) == [word]byte(b[len(b)-n-word:]) {
+		n += word
+	}
+	for n < most && a[len(a)-n-1] == b[len(b)-n-1] {
+		n++
+	}
+	return n
+}
+
+// appendDeflated appends a compressed message: head and members, if any, in a stored block of less than
+// 64 KiB (RFC 1951, section 3.2.4), and then blocks that end with flushMark.
+func appendDeflated(dst, head, members, blocks []byte) []byte {
+	start, stored := len(dst), len(head)+len(members)
 	blocks = blocks[:len(blocks)-len(flushMark)]
-	if len(stored) == 0 {
+	if stored == 0 {
 		dst = appendHeader(dst, ws.OpText, len(blocks))
 	} else {
-		dst = append(appendHeader(dst, ws.OpText, storedHeader+len(stored)+len(blocks)), 0)
-		dst = binary.LittleEndian.AppendUint16(dst, uint16(len(stored)))
-		dst = binary.LittleEndian.AppendUint16(dst, ^uint16(len(stored)))
-		dst = append(dst, stored...)
+		dst = append(appendHeader(dst, ws.OpText, storedHeader+stored+len(blocks)), 0)
+		dst = binary.LittleEndian.AppendUint16(dst, uint16(stored))
+		dst = binary.LittleEndian.AppendUint16(dst, ^uint16(stored))
+		dst = append(append(dst, head...), members...)
 	}
 	dst[start] |= compressedBit
 	return append(dst, blocks...)

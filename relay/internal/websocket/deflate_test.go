@@ -51,16 +51,19 @@ func TestCompressedEventsDecode(t *testing.T) {
 		}
 		events := make([]topic.Item, 50)
 		for i := range events {
-			events[i] = eventOf([]string{"a", "a", "a", "other"}[r.IntN(4)], randomText(r, 3), randomText(r, 12))
+			events[i] = eventOf([]string{"a", "a", "a", "other"}[r.IntN(4)], randomText(r, 2), randomText(r, 12))
 		}
 		events[25] = eventOf("a", "large", randomText(r, 18))
 		left, right := r.IntN(1<<r.IntN(10)), r.IntN(1<<r.IntN(10))
-		for _, letter := range strings.Split("abcdef", "") {
+		for _, letter := range strings.Split("aaabbc", "") {
 			offer := Offer{windowBits: []uint8{0, 0, 0, 8, 10, 15}[r.IntN(6)], serverForgets: r.IntN(8) == 0}
 			e := newDeflatingEncoder(config, offer, r.IntN(3) == 0)
 			client, lastTopic := deflatetest.Decoder{Window: 1 << cmp.Or(offer.windowBits, maxWindowBits)}, ""
 			for i, it := range events {
 				it.ID = []byte(strings.Repeat(letter, left) + string(it.ID) + strings.Repeat(letter, right))
+				if r.IntN(8) == 0 { // as for the last value of a state
+					it.ID = events[i].ID
+				}
 				isOverBudget = r.IntN(8) == 0
 				for r.IntN(5) == 0 {
 					e.AppendCompressed(nil, &events[r.IntN(len(events))])
@@ -127,4 +130,27 @@ func TestSharedEventAllocatesNothing(t *testing.T) {
 			}
 		}
 	})
+}
+
+// BenchmarkSharedQuote is the encoder's part of a delivery, for a thousand viewers and ten quotes a write.
+func BenchmarkSharedQuote(b *testing.B) {
+	config, _ := deflatingConfig()
+	var quotes [10]topic.Item
+	for i := range quotes {
+		quotes[i] = eventOf("quotes", fmt.Sprint("0123456789abcdef-", i), fmt.Sprintf("%190d", i))
+	}
+	var viewers [1000]*deflatingEncoder
+	for i := range viewers {
+		viewers[i] = newDeflatingEncoder(config, Offer{}, false)
+	}
+	run := func(name string, encode func(*deflatingEncoder, []byte, *topic.Item) []byte) {
+		b.Run(name, func(b *testing.B) {
+			var wire []byte
+			for i := 0; b.Loop(); i++ {
+				wire = encode(viewers[i/len(quotes)%len(viewers)], wire[:0], &quotes[i%len(quotes)])
+			}
+		})
+	}
+	run("plain", (*deflatingEncoder).Append)
+	run("compressed", (*deflatingEncoder).AppendCompressed)
 }

@@ -96,10 +96,16 @@ type cachedEvent struct {
 	// topic have the same.
 	topic, id string
 	head      []byte
+
+	deflated atomic.Pointer[deflatedEvent] // nil = no stream has compressed it against another
+}
+
+func (e *cachedEvent) hasHeadOf(it *topic.Item) bool {
+	return it.Topic == e.topic && string(it.ID) == e.id
 }
 
 func (e *cachedEvent) appendFrame(dst []byte, it *topic.Item) []byte {
-	if it.Topic == e.topic && string(it.ID) == e.id {
+	if e.hasHeadOf(it) {
 		return append(append(dst, e.head...), e.members...)
 	}
 	return append(e.appendHead(dst, it), e.members...)
@@ -125,9 +131,7 @@ func (c *eventCache) get(it *topic.Item) *cachedEvent {
 	bare := topic.Item{Kind: topic.ItemEvent, Event: it.Event}
 	e.members = bare.AppendJSON(make([]byte, 0, len(body)+len(body)/4+16))[len("{"):]
 	e.head = e.appendHead(nil, it)
-	if c.added.Add(int64(len(e.id)+cap(e.head)+cap(e.members))) > cacheBytes {
-		c.clear()
-	}
+	c.count(len(e.id) + cap(e.head) + cap(e.members))
 	slot.Store(e)
 	if !c.expiring.Swap(true) {
 		time.AfterFunc(cacheLife, func() {
@@ -136,6 +140,13 @@ func (c *eventCache) get(it *topic.Item) *cachedEvent {
 		})
 	}
 	return e
+}
+
+// count notes that entries take so many more bytes, and clears the cache if it is full.
+func (c *eventCache) count(size int) {
+	if c.added.Add(int64(size)) > cacheBytes {
+		c.clear()
+	}
 }
 
 func (c *eventCache) clear() {
