@@ -55,7 +55,11 @@ func runInPage(t *testing.T, tab context.Context, format string, args ...any) {
 
 // Two pages chat through two relays. Chromium (with the manual's reconnect loop), npm ws and
 // coder/websocket watch through a third, which is killed, and get every line once.
-func TestWebSocketChatAcrossAKilledRelay(t *testing.T) {
+func TestWebSocketChatAcrossAKilledRelay(t *testing.T) { chatAcrossAKilledRelay(t, false) }
+
+func TestCompressedWebSocketChatAcrossAKilledRelay(t *testing.T) { chatAcrossAKilledRelay(t, true) }
+
+func chatAcrossAKilledRelay(t *testing.T, compressed bool) {
 	if testing.Short() {
 		t.Skip("runs another program")
 	}
@@ -67,6 +71,7 @@ func TestWebSocketChatAcrossAKilledRelay(t *testing.T) {
 	const secret = "thirty-two-bytes-for-the-chat-test"
 	relays := newClusterStage(t, 3, func(c *config.Config) {
 		c.Dev, c.Access.Secret, c.Access.Public = false, secret, []string{"chat"}
+		c.Compress.WebSocket = compressed
 	}).all()
 	token, err := origin.Token{Publish: []string{"chat"}, Expires: time.Now().Add(time.Hour)}.Sign(secret)
 	if err != nil {
@@ -86,6 +91,7 @@ func TestWebSocketChatAcrossAKilledRelay(t *testing.T) {
 			t.Fatal(err)
 		}
 		chromium.Await(t, tab, "the socket opens", `socket.protocol === "freshet"`)
+		chromium.Await(t, tab, "the extension", fmt.Sprint(`socket.extensions.includes("permessage-deflate") === `, compressed))
 		tabs = append(tabs, tab)
 	}
 
@@ -159,4 +165,22 @@ func TestWebSocketBesideHTTP2(t *testing.T) {
 		}`)
 	chromium.Await(t, tab, "events and close codes",
 		`seen.sort().join() === "1000 true,4400 true,freshet.ack,freshet.end,freshet.open,goal,h2,sse goal"`)
+}
+
+func TestCompressedWebSocketAtAMirrorInheritsExclusions(t *testing.T) {
+	t.Parallel()
+	upstream := startProgram(t, plainFlags("127.0.0.1:0", "compress.except=secret")...).URL("plain")
+	mirror := startProgram(t, "-plain", "127.0.0.1:0", "-admin", "off", "-set", "drain=100ms",
+		"-set", "mirror.of="+upstream, "-set", "compress.websocket=true").URL("plain")
+	options := &websocket.DialOptions{CompressionMode: websocket.CompressionContextTakeover}
+	for topic, want := range map[string]string{"open": "permessage-deflate", "secret": ""} {
+		conn, response, err := websocket.Dial(t.Context(), mirror+"/events/"+topic, options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = conn.CloseNow()
+		if got := response.Header.Get("Sec-WebSocket-Extensions"); got != want {
+			t.Errorf("%s has the extension %q, want %q", topic, got, want)
+		}
+	}
 }
