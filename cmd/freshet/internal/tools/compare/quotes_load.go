@@ -26,6 +26,10 @@ const (
 	warmUpWrites    = 4  // until gzip streams are compressed
 	warmUpQuotes    = 30 // in each; they fill the default compress.window
 	packetHeaders   = 52 // bytes of IPv4, and of TCP with timestamps
+
+	// One of so many viewers decodes and checks each quote, and the others count them. If all did, the client
+	// would fill the cores that it shares with the server.
+	checkedEvery = 50
 )
 
 // A quoteLoad is a thousand viewers of one topic of quotes.
@@ -72,12 +76,13 @@ func (t *trial) costOfQuotes(load quoteLoad) quoteCost {
 	events := makeQuotes(warmUpWrites*warmUpQuotes+writes*load.perWrite, load.perWrite)
 	c := &quoteCrowd{
 		quoteLoad: load, events: events, topic: fmt.Sprintf("quotes-%06x", rand.N(1<<24)),
-		audience: &audience{address: t.server.public, browser: true, fail: fail},
+		audience: &audience{address: t.server.public, browser: true, deflates: load.deflates, fail: fail},
 	}
-	if load.deflates {
-		c.audience.windowBytes = t.socketWindow()
+	viewers := t.scaled(1000)
+	if load.overSSE {
+		viewers = max(1, viewers/checkedEvery) // they all decode, and only their bytes count
 	}
-	t.check(measure.Parallel(t.scaled(1000), 32, func(i int) error { return c.join(ctx, i) }))
+	t.check(measure.Parallel(viewers, 32, func(i int) error { return c.join(ctx, i) }))
 	requests := make(chan string, 1+writes)
 	go func() { fail(postAll(ctx, t.server.plain, requests)) }()
 	var due int64
@@ -115,14 +120,6 @@ func (t *trial) costOfQuotes(load quoteLoad) quoteCost {
 	return quoteCost{cpu / deliveries, (t.wireBytes(c.sockets) - bytesBefore) / deliveries}
 }
 
-// socketWindow returns how far back a server's messages refer. Viewers keep no more, since they share its cores.
-func (t *trial) socketWindow() int {
-	if t.scenario.compressor == "dedicated" {
-		return 32 << 10
-	}
-	return 512 // more than one quote
-}
-
 // A quoteCrowd is the viewers of a quoteLoad.
 type quoteCrowd struct {
 	quoteLoad
@@ -150,7 +147,7 @@ func (c *quoteCrowd) join(ctx context.Context, viewer int) error {
 		path += "?keys=" + strings.Join(keys, ",")
 		expected = slices.DeleteFunc(slices.Clone(expected), func(e quoteEvent) bool { return !slices.Contains(selected, e.symbol) })
 	}
-	socket, err := c.connect(ctx, path, c.expect(expected))
+	socket, err := c.connect(ctx, path, expected, viewer%checkedEvery == 0)
 	if err != nil {
 		return err
 	}
@@ -163,17 +160,28 @@ func (c *quoteCrowd) join(ctx context.Context, viewer int) error {
 	return nil
 }
 
-func (c *quoteCrowd) connect(ctx context.Context, path string, check func([]byte) error) (net.Conn, error) {
-	if !c.overSSE {
-		return c.audience.readWebSocket(ctx, path, check)
+func (c *quoteCrowd) connect(ctx context.Context, path string, expected []quoteEvent, isChecked bool) (net.Conn, error) {
+	const windowBytes = 32 << 10
+	if !c.overSSE && isChecked {
+		return c.audience.readWebSocket(ctx, path, windowBytes, c.expect(expected))
+	} else if !c.overSSE {
+		return c.audience.readWebSocket(ctx, path, 0, c.count)
 	}
 	viewer, err := c.audience.connect(ctx, path)
 	if err != nil {
 		return nil, err
 	}
-	viewer.streams[0].check = check
+	viewer.streams[0].check = c.expect(expected)
 	go viewer.watch()
 	return viewer.tls.NetConn().(*lateConn).Conn, nil
+}
+
+// count takes any message but a control event, which is never compressed, for a quote.
+func (c *quoteCrowd) count(message []byte) error {
+	if !bytes.Contains(message, []byte("freshet.")) {
+		c.audience.delivered.Add(1)
+	}
+	return nil
 }
 
 // expect returns a check that a viewer's messages have exactly these quotes.

@@ -25,11 +25,10 @@ type audience struct {
 	address   string
 	fromState bool          // streams are open at their first event, which may have any number
 	browser   bool          // requests ask for gzip and pulses
+	deflates  bool          // WebSockets offer permessage-deflate
 	options   string        // further parameters of a browser, each after "&"
 	roundTrip time.Duration // that is added to each TLS handshake
 	fail      func(error)   // reports a broken connection or a wrong event
-
-	windowBytes int // of text that a WebSocket keeps for permessage-deflate; 0 = it does not offer that
 
 	delivered atomic.Int64
 	received  atomic.Int64 // bytes of streams

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/tls"
@@ -14,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 
 	"github.com/gobwas/ws"
 	"github.com/gobwas/ws/wsflate"
@@ -53,7 +55,7 @@ func websocketPost(t *trial) {
 // watchWebSocket opens a viewer that reads until ctx ends.
 func (a *audience) watchWebSocket(ctx context.Context, path string) error {
 	var s stream
-	_, err := a.readWebSocket(ctx, path, func(message []byte) error {
+	_, err := a.readWebSocket(ctx, path, 0, func(message []byte) error {
 		_, data, isEvent := bytes.Cut(message, []byte("#"))
 		if !isEvent {
 			return nil
@@ -65,14 +67,15 @@ func (a *audience) watchWebSocket(ctx context.Context, path string) error {
 }
 
 // readWebSocket opens a WebSocket, passes its messages to check until ctx ends, and returns its TCP connection.
-func (a *audience) readWebSocket(ctx context.Context, path string, check func([]byte) error) (net.Conn, error) {
+// windowBytes is how much text it keeps to inflate messages; 0 = check gets them as they came.
+func (a *audience) readWebSocket(ctx context.Context, path string, windowBytes int, check func([]byte) error) (net.Conn, error) {
 	config := clientTLS.Clone()
 	config.NextProtos = []string{"http/1.1"}
 	dialer := ws.Dialer{Timeout: stallLimit, TLSClient: func(tcp net.Conn, _ string) net.Conn {
 		closeWith(ctx, tcp)
 		return tls.Client(tcp, config)
 	}}
-	if a.windowBytes > 0 {
+	if a.deflates {
 		dialer.Extensions = append(dialer.Extensions, wsflate.Parameters{}.Option())
 	}
 	conn, buffered, handshake, err := dialer.Dial(ctx, "wss://"+a.address+path)
@@ -85,26 +88,27 @@ func (a *audience) readWebSocket(ctx context.Context, path string, check func([]
 	socket := struct {
 		io.Reader
 		io.Writer
-	}{conn, conn}
+	}{bufio.NewReader(conn), conn}
 	if buffered != nil {
 		socket.Reader = buffered
 	}
-	go func() { a.fail(fmt.Errorf("viewer: %w", a.readMessages(socket, check))) }()
+	go func() { a.fail(fmt.Errorf("viewer: %w", readMessages(socket, windowBytes, check))) }()
 	return conn.(*tls.Conn).NetConn(), nil
 }
 
 // readMessages reads until an error. Neither server fragments its messages.
-func (a *audience) readMessages(socket io.ReadWriter, check func([]byte) error) error {
+func readMessages(socket io.ReadWriter, windowBytes int, check func([]byte) error) error {
 	var window deflateWindow
+	var message []byte
 	for {
 		header, err := ws.ReadHeader(socket)
 		if err != nil {
 			return err
 		}
-		message := make([]byte, header.Length, int(header.Length)+len(emptyBlock+finalBlock))
+		message = slices.Grow(message[:0], int(header.Length))[:header.Length]
 		_, err = io.ReadFull(socket, message)
-		if err == nil && header.Rsv1() {
-			message, err = window.inflate(append(message, emptyBlock+finalBlock...), a.windowBytes)
+		if err == nil && header.Rsv1() && windowBytes > 0 {
+			message, err = window.inflate(append(message, emptyBlock+finalBlock...), windowBytes)
 		}
 		switch {
 		case err != nil:
