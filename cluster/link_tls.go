@@ -11,9 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"os"
 	"slices"
 	"time"
+
+	"freshet/cluster/pemfile"
 )
 
 // linkIdentity is a relay's certificate, and the authorities whose certificates it accepts. Nil: links have no TLS, on loopback only.
@@ -111,11 +112,11 @@ func issue(name string, authority *x509.Certificate, signer ed25519.PrivateKey) 
 // loadIdentity loads the operator's own certificate and authority. Every certificate of that authority counts as a relay's, so it must
 // sign no others.
 func loadIdentity(files TLSFiles) (*linkIdentity, error) {
-	authorities, err := os.ReadFile(files.CA)
+	authorities, err := pemfile.Read(files.CA)
 	if err != nil {
 		return nil, fmt.Errorf("cluster.tls.ca: %w", err)
 	}
-	c, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+	c, err := pemfile.LoadKeyPair(files.Cert, files.Key)
 	if err != nil {
 		return nil, fmt.Errorf("cluster.tls.cert and .key: %w", err)
 	}

@@ -137,6 +137,22 @@ func (a *ownAuthority) files(t *testing.T, name string) TLSFiles {
 	}
 }
 
+func TestOwnFilesWithByteOrderMarks(t *testing.T) {
+	files := newOwnAuthority(t).files(t, "r1")
+	for _, path := range []string{files.Cert, files.Key, files.CA} {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, append([]byte("\uFEFF"), text...), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := loadIdentity(files); err != nil {
+		t.Error(err)
+	}
+}
+
 // With cluster.tls the authority decides who may link, even if others have the gossip key.
 func TestOwnAuthority(t *testing.T) {
 	if testing.Short() {

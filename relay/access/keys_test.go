@@ -185,6 +185,9 @@ func TestKeyFile(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				if len(keys) > 1 {
+					text = append(text, "\uFEFF"...) // as in concatenated files from Windows
+				}
 				text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})...)
 			}
 			if err := os.WriteFile(path, text, 0o600); err != nil {
