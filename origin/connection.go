@@ -41,8 +41,9 @@ type messageState struct {
 	hasSnapshot   bool
 	untimed       []byte // its data, until noteTime has read that
 
-	isFetching bool // it waits for a response
-	fetchRoom  int  // bytes for more responses
+	isFetching  bool // it waits for a response
+	fetchRoom   int  // bytes for more responses
+	failedFetch failedFetch
 }
 
 // open is called when the origin has accepted the connection.

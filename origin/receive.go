@@ -66,7 +66,7 @@ func (rc *receiver) receive(ctx context.Context, m *sse.Event) error {
 	if err := rc.resumer.checkID(ctx, m, rc.outputs); err != nil {
 		return err
 	}
-	if rc.translator.fetches.failure != nil {
+	if rc.conn.message.failedFetch.err != nil {
 		return rc.applyFailedFetch(ctx, rc.outputs)
 	}
 	outputs, fits := rc.outputs, false
@@ -94,23 +94,22 @@ func (rc *receiver) receive(ctx context.Context, m *sse.Event) error {
 // applyFailedFetch reports the loss of a message, and moves the cursor past it. It returns why the
 // connection ends. A poll just fails.
 func (rc *receiver) applyFailedFetch(ctx context.Context, outputs []Output) error {
-	f := &rc.translator.fetches
-	interrupted, failure := f.takeFailure()
-	if interrupted {
-		return failure
+	failed := rc.conn.message.failedFetch
+	if failed.isInterrupted {
+		return failed.err
 	}
 	if rc.source.can.Poll > 0 {
-		rc.scope.drop(droppedTransform, failure)
-		return failure
+		rc.scope.drop(droppedTransform, failed.err)
+		return failed.err
 	}
 	if err := rc.applier.apply(ctx, outputs); err != nil {
-		f.forgetAbandoned() // its gap is not committed
 		return err
 	}
-	if side, ok := errors.AsType[*sideError](failure); ok && side.err == errFetchBacklog {
+	rc.translator.fetches.noteAbandoned(failed.digest)
+	if side, ok := errors.AsType[*sideError](failed.err); ok && side.err == errFetchBacklog {
 		rc.position.advance("") // the origin would replay the backlog
 	}
-	return failure
+	return failed.err
 }
 
 // followReader moves the cursor to the Reader's place, unless a Transform keeps it.

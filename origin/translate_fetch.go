@@ -1,6 +1,7 @@
 package origin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,11 +47,14 @@ type fetches struct {
 	backlog   time.Duration
 	replaying bool // the connection has resumed, and has not fetched yet
 
-	// From a failed fetch until takeFailure.
-	failure     error // why the connection must end
-	interrupted bool  // the failure is the relay's own, so the message is not lost
-
 	abandoned uint64 // the digest of the last message with a place whose fetch has failed; 0 = none
+}
+
+// A failedFetch ends its message and the connection.
+type failedFetch struct {
+	err           error  // nil = no fetch has failed
+	isInterrupted bool   // the failure is the relay's own, so the message is not lost
+	digest        uint64 // of the message, if that has a place; otherwise 0
 }
 
 // begin is called for each connection or poll. replays says that it continues where the last one ended.
@@ -67,23 +71,18 @@ func (f *fetches) waitedFor(d time.Duration) { f.backlog = max(f.backlog-backlog
 // catchUpTime returns how long the pull must wait for messages to have no backlog.
 func (f *fetches) catchUpTime() time.Duration { return f.backlog / backlogRelief }
 
-func (f *fetches) takeFailure() (interrupted bool, failure error) {
-	interrupted, failure = f.interrupted, f.failure
-	f.failure, f.interrupted = nil, false
-	return interrupted, failure
-}
-
-func (f *fetches) forgetAbandoned() { f.abandoned = 0 }
+// noteAbandoned is called once the loss of a message is reported. Until then, a replay of it must not be skipped.
+func (f *fetches) noteAbandoned(digest uint64) { f.abandoned = cmp.Or(digest, f.abandoned) }
 
 // fetch returns the body of a URL for the current message.
 func (tr *translator) fetch(ctx context.Context, link string) ([]byte, error) {
-	f := &tr.fetches
+	f := &tr.conn.message.failedFetch
 	target, own, err := tr.source.fetchTarget(tr.conn.url, tr.scope.urls, link)
 	if err != nil {
 		return nil, fmt.Errorf("fetch: %w", err)
 	}
 	if err := tr.commits.flush(ctx); err != nil { // earlier messages need not wait
-		f.failure, f.interrupted = err, true
+		f.err, f.isInterrupted = err, true
 		return nil, err
 	}
 	var body []byte
@@ -103,8 +102,8 @@ func (tr *translator) fetch(ctx context.Context, link string) ([]byte, error) {
 		err = fmt.Errorf("the responses for one message are larger than max_message (%d bytes)", tr.source.MaxMessage)
 	}
 	if err != nil {
-		f.failure, f.interrupted = &sideError{"fetch", err}, ctx.Err() != nil
-		return nil, f.failure
+		f.err, f.isInterrupted = &sideError{"fetch", err}, ctx.Err() != nil
+		return nil, f.err
 	}
 	body = trimBody(body)
 	if observe := tr.source.Observe; observe != nil {
@@ -179,13 +178,13 @@ func (tr *translator) callForMessage(ctx context.Context, wait func(*caller)) {
 
 // abandon appends the outputs of a message whose fetch has failed: a loss, and the program's cursor.
 func (tr *translator) abandon(dst, cursors []Output, m *sse.Event) []Output {
-	f := &tr.fetches
+	f := &tr.conn.message.failedFetch
 	cursors = slices.Clone(cursors) // they share dst's array
 	tr.ownCursor = tr.ownCursor || len(cursors) > 0
-	if !f.interrupted && (m.ID != "" || len(cursors) > 0) {
-		f.abandoned = tr.dedup.repeats.Digest("", m)
+	if m.ID != "" || len(cursors) > 0 {
+		f.digest = tr.dedup.repeats.Digest("", m)
 	}
-	return append(append(dst, lost("", &transformError{f.failure})), cursors...)
+	return append(append(dst, lost("", &transformError{f.err})), cursors...)
 }
 
 // isAbandoned reports whether an origin has replayed the message whose fetch had failed. It would

@@ -90,7 +90,7 @@ func (tr *translator) transform(ctx context.Context, dst []Output, m sse.Event) 
 	}
 	tr.conn.message.fetchRoom = tr.source.MaxMessage
 	all, err := tr.interpreter.Interpret(dst, m, tr.conn.resumedFrom, fetch)
-	if tr.fetches.failure != nil {
+	if tr.conn.message.failedFetch.err != nil {
 		return tr.abandon(dst, all[len(dst):], &m)
 	}
 	if err != nil {
