@@ -108,20 +108,20 @@ func newMetrics(s *Set) *metrics {
 	})
 
 	gzip := s.config.Deflater.Stats
-	gauge("freshet_relay_gzip_subscribers", "Streams open now that are compressed.", m.gzipSubscribers.Load)
+	gauge("freshet_relay_gzip_subscribers", "Open SSE streams with gzip. WebSockets are not counted.", m.gzipSubscribers.Load)
 	gauge("freshet_relay_gzip_memory_bytes", "Memory of events and snapshots in compressed form, bounded by compress.memory.", func() int64 { return int64(gzip().Held) })
-	counter("freshet_relay_gzip_events_total", "Events compressed, each once for all.", func() uint64 { return uint64(gzip().Events) })
+	counter("freshet_relay_gzip_events_total", "Events compressed for SSE or WebSockets, once for all who share the result.", func() uint64 { return uint64(gzip().Events) })
 	counter("freshet_relay_gzip_text_bytes_total", "Bytes of the events compressed, before.", func() uint64 { return uint64(gzip().Text) })
 	counter("freshet_relay_gzip_bytes_total", "Bytes of the events compressed, after.", func() uint64 { return uint64(gzip().Bytes) })
-	counter("freshet_relay_gzip_refused_total", "Events not compressed because compress.memory was reached.", func() uint64 { return uint64(gzip().Refused) })
-	counter("freshet_relay_gzip_hurried_total", "Events not compressed because that would have delayed subscribers.", func() uint64 { return uint64(gzip().Hurried) })
+	counter("freshet_relay_gzip_refused_total", "Events, or WebSocket deliveries, not compressed because of compress.memory.", func() uint64 { return uint64(gzip().Refused) })
+	counter("freshet_relay_gzip_hurried_total", "Events, or WebSocket deliveries, not compressed because that would have delayed subscribers.", func() uint64 { return uint64(gzip().Hurried) })
 	for form, counter := range map[string]func(*delivered) *atomic.Uint64{
 		"shared": func(d *delivered) *atomic.Uint64 { return &d.shared },
 		"stored": func(d *delivered) *atomic.Uint64 { return &d.stored },
 	} {
 		register.NewCounterFunc(prometheus.CounterOpts{
 			Name:        "freshet_relay_gzip_deliveries_total",
-			Help:        "Events handed to compressed streams: in the form shared by all, or stored as they are.",
+			Help:        "Events handed to SSE streams with gzip: in the form shared by all, or stored as they are.",
 			ConstLabels: prometheus.Labels{"form": form},
 		}, func() float64 { return float64(m.sum(counter)) })
 	}
