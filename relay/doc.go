@@ -1,4 +1,5 @@
-// Package relay is the HTTP contract of freshet: requests, answers, and limits.
+// Package relay is the HTTP contract of freshet: requests, answers, and limits. To embed a relay in a program,
+// begin with the example in example_test.go.
 //
 //	GET  ─▶ access ─▶ arrival ─▶ topic.Subscription ─▶ stream or page ─▶ push.Engine, which sends it
 //	POST ─▶ access ─▶ check and encode ─▶ Logs: commit ─▶ the topic's log ─▶ streams

@@ -28,7 +28,7 @@ claim. That claim has whole seconds, so -subject waits for the next one.
 	freshet revoke -token "$TOKEN"
 
 Pass the token, a link or Bearer header that has it, or its id, which "freshet token -show" prints.
-If the text has several tokens, as a Cookie header can, each is revoked.
+Of several JWTs, links or Bearer headers, each is revoked. Pass any other token or id alone.
 Tokens of publish.tokens can be revoked too. A revocation lasts 30 days, or until a JWT that you
 pass expires, if that is later. For a user's tokens or an id, give a longer lifetime with -for.
 At a mirror, the command affects only that mirror. With history.dir, the revocation is
