@@ -19,12 +19,22 @@ type policy struct {
 }
 
 func newPolicy(c *Config) *policy {
-	return &policy{newSharing(c), c.Compress.Except, c.Compress.WebSocket, c.LogRequests, c.LogAuthenticated, c.AdminToken, c.Limits.Memory, c.CDNVary}
+	return &policy{
+		sharing:           newSharing(c),
+		uncompressed:      c.Compress.Except,
+		compressesSockets: c.Compress.WebSocket,
+		logRequests:       c.LogRequests,
+		logAuthenticated:  c.LogAuthenticated,
+		adminToken:        c.AdminToken,
+		memory:            c.Limits.Memory,
+		cdnVary:           c.CDNVary,
+	}
 }
 
-// Reload applies some settings of another Config: Access, AdminToken, Origins, CDNVary, Compress.Except, Compress.WebSocket, LogRequests,
-// LogAuthenticated, and of Limits Connections, Handshakes, Subscribers, Publishes and AddressShare. Streams continue, unless what admitted them no longer holds.
-// If Topics.Rules is set, it applies them and Limits.Memory, too.
+// Reload applies some settings of another Config: Access, AdminToken, Origins, CDNVary,
+// Compress.Except, Compress.WebSocket, LogRequests, LogAuthenticated, and of Limits Connections,
+// Handshakes, Subscribers, Publishes and AddressShare. Streams continue, unless what admitted them no
+// longer holds. If Topics.Rules is set, it applies them and Limits.Memory, too.
 // After an error nothing has changed. Calls must not overlap.
 func (r *Relay) Reload(c Config) error {
 	configured := c.Limits

@@ -27,7 +27,7 @@ const (
 // A pairCache has recent texts, each compressed against the one before it. They are found by content, so
 // all streams that send the same two texts in a row share the work, whatever their topics, filter and pace.
 type pairCache struct {
-	byHash sync.Map // of *pair; only read without mu
+	byHash sync.Map // of *pair; writers hold mu
 	budget *rate.Limiter
 
 	mu       sync.Mutex // guards what follows
@@ -53,8 +53,11 @@ var pairSeed = maphash.MakeSeed()
 //
 // The result is nil for other arguments, beyond 4 MiB of new text a second, and if there is no memory.
 func (d *Deflater) DeflateAfter(before, text []byte) []byte {
-	isSmall := max(len(before), len(text)) <= smallflate.MaxText
-	if len(text) > maxPairText || len(before) > 0 && !isSmall {
+	longest := maxPairText
+	if len(before) > 0 {
+		longest = smallflate.MaxText
+	}
+	if max(len(before), len(text)) > longest {
 		return nil
 	}
 	hash := 31*maphash.Bytes(pairSeed, before) + maphash.Bytes(pairSeed, text)
@@ -81,7 +84,8 @@ func (d *Deflater) addPair(hash uint64, before, text []byte) *pair {
 	c := &d.pairs
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p := c.find(hash); p != nil {
+	p := c.find(hash)
+	if p != nil {
 		return p
 	}
 	size := pairOverhead + len(before) + 2*len(text) // the blocks are hardly ever longer than the text
@@ -98,7 +102,7 @@ func (d *Deflater) addPair(hash uint64, before, text []byte) *pair {
 	if c.held+size > share {
 		d.clearPairs()
 	}
-	p := &pair{before: string(before), text: string(text)}
+	p = &pair{before: string(before), text: string(text)}
 	c.byHash.Store(hash, p)
 	c.held += size
 	if !c.expiring {

@@ -15,7 +15,7 @@ type decoder struct {
 	unread     []byte
 	message    []byte // the fragments so far
 	fragmented bool
-	compressed bool      // the current message is
+	compressed bool      // the current message has RSV1 set
 	inflater   *inflater // nil = the client may not compress
 }
 

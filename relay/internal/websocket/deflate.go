@@ -65,7 +65,8 @@ func (e *deflatingEncoder) AppendCompressed(dst []byte, it *topic.Item) []byte {
 	}
 	e.last, e.beforeLast = e.beforeLast, e.last
 	sent := &e.last
-	sent.topic, sent.head, sent.members = it.Topic, append(sent.head[:0], payloadOf(frameHead)...), event.members
+	sent.topic, sent.members = it.Topic, event.members
+	sent.head = append(sent.head[:0], payloadOf(frameHead)...)
 	isChained := sent.size() <= maxChained && !e.offer.serverForgets
 	if !isChained {
 		sent.members = nil
@@ -73,7 +74,8 @@ func (e *deflatingEncoder) AppendCompressed(dst []byte, it *topic.Item) []byte {
 
 	if isChained && e.mayReferTo(&e.beforeLast) {
 		dst = slices.Grow(dst, e.beforeLast.size()+sent.size())
-		if blocks := e.chainedBlocks(event, dst[len(dst):]); blocks != nil {
+		blocks := e.chainedBlocks(event, dst[len(dst):])
+		if blocks != nil {
 			return appendDeflated(dst, nil, nil, blocks)
 		}
 	} else if e.offer.fitsWindow(len(event.members)) {
@@ -113,7 +115,10 @@ func (e *deflatingEncoder) chainedBlocks(event *cachedEvent, scratch []byte) []b
 	maskCommonEnds(dictionary[:len(before.head)], text[:len(sent.head)])
 	blocks := e.config.Deflate(dictionary, text)
 	if first == nil && blocks != nil {
-		event.deflated.Store(&deflatedEvent{string(before.head), string(sent.head), before.members, blocks})
+		event.deflated.Store(&deflatedEvent{
+			beforeHead: string(before.head), beforeMembers: before.members,
+			head: string(sent.head), blocks: blocks,
+		})
 		e.config.cache.count(before.size() + len(sent.head) + len(blocks))
 	}
 	return blocks

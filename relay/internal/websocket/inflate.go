@@ -30,7 +30,8 @@ func (f *inflater) inflate(message []byte, checkSize func(int64) *Closure) ([]by
 	var text bytes.Buffer
 	for err == nil {
 		_, err = io.CopyN(&text, r, maxWindow)
-		if violation := checkSize(int64(text.Len())); violation != nil {
+		violation := checkSize(int64(text.Len()))
+		if violation != nil {
 			return nil, violation
 		}
 	}
@@ -48,7 +49,8 @@ func (f *inflater) inflate(message []byte, checkSize func(int64) *Closure) ([]by
 func (f *inflater) remember(text []byte) {
 	text = lastBytes(text, maxWindow)
 	kept := lastBytes(f.window, maxWindow-len(text))
-	if size := len(kept) + len(text); size > cap(f.window) {
+	size := len(kept) + len(text)
+	if size > cap(f.window) {
 		f.window = make([]byte, 0, min(size+size/4, maxWindow))
 	}
 	f.window = append(append(f.window[:0], kept...), text...)

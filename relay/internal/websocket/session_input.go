@@ -102,7 +102,8 @@ func (s *Session) handleFrame(f frame) {
 // costOf returns how many messages a frame counts for. Compression does not lower a publisher's throughput.
 func (s *Session) costOf(f frame) int {
 	extra := max(len(f.payload), f.deflatedSize) / bytesPerCost
-	if inflating := f.deflatedSize / deflatedPerCost; inflating > extra && !s.handler.MayPublish() {
+	inflating := f.deflatedSize / deflatedPerCost
+	if inflating > extra && !s.handler.MayPublish() {
 		extra = inflating
 	}
 	return 1 + extra
