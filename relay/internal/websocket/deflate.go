@@ -19,6 +19,9 @@ const (
 
 	// maxChained is the longest message that refers to another, or is referred to. See Config.Deflate.
 	maxChained = 2 << 10
+	// maxRatio limits how much a message shrinks by itself. Engines end a stream's turn by the bytes sent, so
+	// a replay of large, repetitive events would otherwise hold its loop for a thousand times as much text.
+	maxRatio = 64
 	// minMask is the shortest text that is worth a reference.
 	minMask = 4
 )
@@ -76,16 +79,16 @@ func (e *deflatingEncoder) AppendCompressed(dst []byte, it *topic.Item) []byte {
 		dst = slices.Grow(dst, e.beforeLast.size()+sent.size())
 		blocks := e.chainedBlocks(event, dst[len(dst):])
 		if blocks != nil {
-			return appendDeflated(dst, nil, nil, blocks)
+			return appendDeflated(dst, nil, nil, blocks, 0)
 		}
 	} else if e.offer.fitsWindow(len(event.members)) {
 		blocks := e.config.Deflate(nil, event.members)
 		if blocks != nil && len(blocks) < len(event.members) {
-			return appendDeflated(dst, sent.head, nil, blocks)
+			return appendDeflated(dst, sent.head, nil, blocks, len(event.members)/maxRatio)
 		}
 	}
 	if isChained { // it must enter the window, so that this client can share the next event with the others
-		return appendDeflated(dst, sent.head, sent.members, []byte(emptyBlock))
+		return appendDeflated(dst, sent.head, sent.members, []byte(emptyBlock), 0)
 	}
 	return event.appendFrame(dst, it)
 }
@@ -172,18 +175,24 @@ func commonSuffix(a, b []byte) (n int) {
 }
 
 // appendDeflated appends a compressed message: head and members, if any, in a stored block of less than
-// 64 KiB (RFC 1951, section 3.2.4), and then blocks that end with flushMark.
-func appendDeflated(dst, head, members, blocks []byte) []byte {
+// 64 KiB (RFC 1951, section 3.2.4), and then blocks that end with flushMark. Empty blocks before those
+// pad them to about least bytes.
+func appendDeflated(dst, head, members, blocks []byte, least int) []byte {
 	start, stored := len(dst), len(head)+len(members)
 	blocks = blocks[:len(blocks)-len(flushMark)]
+	padding := max(0, least-len(blocks)) / len(emptyBlock)
+	size := padding*len(emptyBlock) + len(blocks)
 	if stored == 0 {
-		dst = appendHeader(dst, ws.OpText, len(blocks))
+		dst = appendHeader(dst, ws.OpText, size)
 	} else {
-		dst = append(appendHeader(dst, ws.OpText, storedHeader+stored+len(blocks)), 0)
+		dst = append(appendHeader(dst, ws.OpText, storedHeader+stored+size), 0)
 		dst = binary.LittleEndian.AppendUint16(dst, uint16(stored))
 		dst = binary.LittleEndian.AppendUint16(dst, ^uint16(stored))
 		dst = append(append(dst, head...), members...)
 	}
 	dst[start] |= compressedBit
+	for range padding {
+		dst = append(dst, emptyBlock...)
+	}
 	return append(dst, blocks...)
 }

@@ -97,6 +97,20 @@ func TestEventBeyondTheWindowHasNoReferences(t *testing.T) {
 	}
 }
 
+func TestRepetitiveEventTakesItsShareOfATurn(t *testing.T) {
+	const size = 200_000
+	config, _ := deflatingConfig()
+	it := eventOf("a", "1", strings.Repeat("x", size))
+	wire := newDeflatingEncoder(config, Offer{}, false).AppendCompressed(nil, &it)
+	if len(wire) < size/maxRatio || len(wire) > size/maxRatio+100 {
+		t.Errorf("%d bytes became %d, want about %d", size, len(wire), size/maxRatio)
+	}
+	client := deflatetest.Decoder{Window: maxWindow}
+	if got, _, err := client.Next(bytes.NewReader(wire)); err != nil || got != string(it.AppendJSON(nil)) {
+		t.Errorf("decoded %d bytes, with the error %v", len(got), err)
+	}
+}
+
 func TestViewersWithTheirOwnIDsShareTheWork(t *testing.T) {
 	for _, format := range []string{"0.q-%[1]d,user-%[2]d", "1.user-%[2]d,q-%[1]d", "state-%[2]d"} {
 		for _, size := range []int{200, 20_000} {
