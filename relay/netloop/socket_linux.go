@@ -116,9 +116,19 @@ func (s *fdSocket) sendState() (congestion.Socket, bool) {
 	return congestion.Socket{
 		Written: info.Bytes_acked + uint64(unacked), Acked: info.Bytes_acked,
 		ReceiverLimited: time.Duration(info.Rwnd_limited) * time.Microsecond,
-		IsBackingOff:    info.Backoff > 0,
+		BackingOff:      backingOff(info),
 		SinceAck:        time.Duration(info.Last_ack_recv) * time.Millisecond,
 	}, err == nil
+}
+
+// backingOff adds the time since the last retransmission to the timeouts before it, each twice the previous.
+func backingOff(info *unix.TCPInfo) time.Duration {
+	if info.Backoff == 0 {
+		return 0
+	}
+	current := time.Duration(info.Rto) * time.Microsecond
+	first := current >> info.Backoff
+	return current - first + time.Duration(info.Last_data_sent)*time.Millisecond
 }
 
 func (s *fdSocket) limitUnsent(bytes int) {

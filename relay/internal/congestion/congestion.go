@@ -39,16 +39,16 @@ type Socket struct {
 	ReceiverLimited time.Duration
 	// IsFull says that the relay has bytes which the kernel has not taken.
 	IsFull bool
-	// IsBackingOff says that a retransmission has timed out.
-	IsBackingOff bool
+	// BackingOff is for how long the kernel has been retransmitting after timeouts; 0 = it is not.
+	BackingOff time.Duration
 	// SinceAck is the time since the client's last acknowledgement.
 	SinceAck time.Duration
 }
 
 // HasVanished reports whether the client seems to have left without closing, as a phone does when its
 // radio goes off. Such a socket says nothing about the network, and belongs in no sample. On a full
-// network, most clients still acknowledge something.
-func (s Socket) HasVanished() bool { return s.IsBackingOff && s.SinceAck >= vanishedAfter }
+// network, most clients still acknowledge something. SinceAck alone would include a topic's quiet time.
+func (s Socket) HasVanished() bool { return min(s.BackingOff, s.SinceAck) >= vanishedAfter }
 
 // IsStuck reports whether the network has held a connection back between two looks at it. The kernel
 // holds little, so a fast stream can fall behind although all that it has written gets through. A

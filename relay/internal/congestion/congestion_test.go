@@ -27,9 +27,10 @@ func TestIsStuck(t *testing.T) {
 
 func TestHasVanished(t *testing.T) {
 	for socket, want := range map[Socket]bool{
-		{SinceAck: time.Minute}:                          false, // a quiet topic
-		{IsBackingOff: true, SinceAck: 9 * time.Second}:  false, // a full network
-		{IsBackingOff: true, SinceAck: 10 * time.Second}: true,
+		{SinceAck: time.Minute}:                                    false, // a quiet topic
+		{BackingOff: 3 * time.Second, SinceAck: time.Minute}:       false, // its burst fills the network
+		{BackingOff: time.Minute, SinceAck: 9 * time.Second}:       false, // a full network
+		{BackingOff: 10 * time.Second, SinceAck: 10 * time.Second}: true,
 	} {
 		if got := socket.HasVanished(); got != want {
 			t.Errorf("%+v: got %v, want %v", socket, got, want)
