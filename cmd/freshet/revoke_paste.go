@@ -48,7 +48,9 @@ func parsePaste(text string) paste {
 	if len(p.tokens) == 0 {
 		p.tokens = []string{trimmed}
 	}
-	for _, other := range append(literals, trimmed, text) {
+	// A JWT is recognized by any part of its signature, but a publish token of that form needs all of it.
+	unwrapped := wholeJWT.FindAllString(joinLines(text), -1)
+	for _, other := range slices.Concat(literals, unwrapped, []string{trimmed, text}) {
 		if !slices.Contains(p.tokens, other) {
 			p.lookalikes = appendNew(p.lookalikes, other)
 		}
@@ -79,13 +81,14 @@ func findJWTs(text string) (tokens []string, isDamaged bool) {
 		return ";"
 	}
 	rest := wholeJWT.ReplaceAllStringFunc(unescapeJWT.Replace(text), take)
-	rest = strings.Join(strings.Fields(rest), "")
-	rest = dottedText.ReplaceAllStringFunc(rest, take)
+	rest = dottedText.ReplaceAllStringFunc(joinLines(rest), take)
 	if len(tokens) > 0 {
 		rest = encryptedJWT.ReplaceAllString(rest, "") // another service's cookie, which no relay accepts
 	}
 	return tokens, hasJWTHeader(rest)
 }
+
+func joinLines(text string) string { return strings.Join(strings.Fields(text), "") }
 
 func appendNew(list []string, text string) []string {
 	if slices.Contains(list, text) {

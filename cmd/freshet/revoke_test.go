@@ -97,6 +97,7 @@ func TestRevokeMispastedJWT(t *testing.T) {
 		{"-token", token[:50] + "\n" + token[50:], id, "the JWT with"},
 		{"-token", "Bearer " + token[:50] + "\r\n  " + token[50:], id, "the JWT with"},
 		{"-token", token[:len(token)-3], id, "the JWT with"},
+		{"-token", token[:len(token)-3] + "\n" + token[len(token)-3:], access.TokenID(token), "the JWT with"},
 		{"-token", token[:50], access.TokenID(token[:50]), "damaged JWT"},
 		{"-token", token + "\n" + token, id, "the JWT with"},
 		{"-token", "eyJrIjoiYSJ9.b.c", access.TokenID("eyJrIjoiYSJ9.b.c"), "not a JWT"},
