@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/base64"
+	"encoding/json"
 	"net/url"
 	"regexp"
 	"slices"
@@ -106,8 +108,9 @@ func isJWT(text string) bool {
 func hasJWTHeader(text string) bool {
 	for _, candidate := range dottedText.FindAllString(text, -1) {
 		header, _, _ := strings.Cut(candidate, ".")
-		decoded, _ := base64.RawURLEncoding.DecodeString(header) // as far as it goes
-		if jwtHeader.Match(decoded) {
+		decoded, _ := base64.RawURLEncoding.DecodeString(header)                        // as far as it goes
+		isOtherJSON := json.Valid(decoded) && !bytes.Contains(decoded, []byte(`"alg"`)) // a whole header has it
+		if jwtHeader.Match(decoded) && !isOtherJSON {
 			return true
 		}
 	}

@@ -133,6 +133,7 @@ func TestPasteWithSeveralTokens(t *testing.T) {
 		{"Bearer static\nCookie: session=" + b, []string{b, "static"}, false},
 		{"Bearer one\nBearer two", []string{"one", "two"}, false},
 		{"a=" + a + "; b=" + b[:50] + "\n" + b[50:], []string{a, b}, false},
+		{"a=eyJ0eXAiOiJ4IiwiYSI6MX0; b=" + b, []string{b}, false}, // {"typ":"x","a":1}
 		{"a=" + encrypted + "; b=" + b, []string{b}, false},
 		{"a=" + a + "; b=" + b[:50], []string{a}, true},
 	} {
