@@ -12,31 +12,37 @@ import (
 	"time"
 )
 
+// These tests run in virtual time. A real timer would free their pairs while TestFootprint measures the heap.
+
 func TestPairCopiesWhatIsMasked(t *testing.T) {
-	d, _ := NewDeflater(Compression{})
-	for length := 3; length < 530; length++ { // beyond two of the longest matches
-		hidden, mask := strings.Repeat("abcdefg", 80)[:length], strings.Repeat("\x00", length)
-		blocks := d.DeflateAfter([]byte("<"+mask+"\x00\x00\x00 price"), []byte(mask+"-\x00\x00\x00 price"))
-		got, _ := io.ReadAll(flate.NewReaderDict(bytes.NewReader(blocks), []byte("<"+hidden+"xyz price")))
-		if want := hidden + "-xyz price"; string(got) != want {
-			t.Fatalf("got %q, want %q", got, want)
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := NewDeflater(Compression{})
+		for length := 3; length < 530; length++ { // beyond two of the longest matches
+			hidden, mask := strings.Repeat("abcdefg", 80)[:length], strings.Repeat("\x00", length)
+			blocks := d.DeflateAfter([]byte("<"+mask+"\x00\x00\x00 price"), []byte(mask+"-\x00\x00\x00 price"))
+			got, _ := io.ReadAll(flate.NewReaderDict(bytes.NewReader(blocks), []byte("<"+hidden+"xyz price")))
+			if want := hidden + "-xyz price"; string(got) != want {
+				t.Fatalf("got %q, want %q", got, want)
+			}
 		}
-	}
+	})
 }
 
 func TestPairsThatAreRefused(t *testing.T) {
-	d, _ := NewDeflater(Compression{})
-	for name, texts := range map[string][2]string{
-		"a mask without a source": {"a", "\x00\x00\x00"},
-		"a short mask":            {"\x00\x00", "\x00\x00"},
-		"a long dictionary":       {strings.Repeat("a", 2049), "a"},
-		"a long second text":      {"a", strings.Repeat("a", 2049)},
-		"a long single text":      {"", strings.Repeat("a", maxPairText+1)},
-	} {
-		if d.DeflateAfter([]byte(texts[0]), []byte(texts[1])) != nil {
-			t.Errorf("%s was compressed", name)
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := NewDeflater(Compression{})
+		for name, texts := range map[string][2]string{
+			"a mask without a source": {"a", "\x00\x00\x00"},
+			"a short mask":            {"\x00\x00", "\x00\x00"},
+			"a long dictionary":       {strings.Repeat("a", 2049), "a"},
+			"a long second text":      {"a", strings.Repeat("a", 2049)},
+			"a long single text":      {"", strings.Repeat("a", maxPairText+1)},
+		} {
+			if d.DeflateAfter([]byte(texts[0]), []byte(texts[1])) != nil {
+				t.Errorf("%s was compressed", name)
+			}
 		}
-	}
+	})
 }
 
 func TestPairIsMadeOnce(t *testing.T) {
