@@ -26,7 +26,8 @@ func (p *puppet) crowd(nw *network, conns int) *crowd {
 	p.t.Helper()
 	c := &crowd{t: p.t, network: nw, sockets: make([]*quic.Transport, 10), conns: make([]*quic.Conn, conns), streams: make([]*subscription, conns)}
 	for i := range c.sockets {
-		c.sockets[i] = &quic.Transport{Conn: nw.endpoint(p.t, byte(2+i))}
+		// Random ids would collide among the clients of a socket too.
+		c.sockets[i] = &quic.Transport{Conn: nw.endpoint(p.t, byte(2+i)), ConnectionIDGenerator: newConnectionIDs()}
 	}
 	config := &tls.Config{ServerName: "localhost", NextProtos: []string{"h3"}, InsecureSkipVerify: true,
 		CurvePreferences: []tls.CurveID{tls.CurveP256}} // the cheapest of handshakes: it is not what is tested

@@ -98,11 +98,7 @@ func (s *Server) setup() {
 // listen has quic-go receive packets.
 func (s *Server) listen() (*quic.Transport, *quic.EarlyListener, error) {
 	s.adviseBuffers(s.Packets)
-	t := &quic.Transport{
-		Conn:                concurrent(s.Packets),
-		VerifySourceAddress: func(net.Addr) bool { return s.isDoubtful() },
-		ConnContext:         s.arrive,
-	}
+	t := s.newTransport(concurrent(s.Packets))
 	if err := s.deriveKeys(t); err != nil {
 		return nil, nil, err
 	}
@@ -111,6 +107,15 @@ func (s *Server) listen() (*quic.Transport, *quic.EarlyListener, error) {
 		return nil, nil, fmt.Errorf("listen for QUIC on %s: %w", s.Packets.LocalAddr(), err)
 	}
 	return t, l, nil
+}
+
+func (s *Server) newTransport(packets net.PacketConn) *quic.Transport {
+	return &quic.Transport{
+		Conn:                  packets,
+		ConnectionIDGenerator: newConnectionIDs(),
+		VerifySourceAddress:   func(net.Addr) bool { return s.isDoubtful() },
+		ConnContext:           s.arrive,
+	}
 }
 
 // uniStreams is how many unidirectional streams a client may open: one for control, two for QPACK (RFC 9114 6.2), and some of reserved
