@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"freshet/origin/internal/outage"
 )
 
 // A batch stays well within the relay's limits, and within the 1 MiB that many proxies allow. Both
@@ -36,7 +38,7 @@ func (b *Batcher) run() {
 		next := time.Now().Add(cmp.Or(b.Interval, 10*time.Millisecond))
 		committed, err := b.deliver(items)
 		if err != nil && b.ctx.Err() == nil {
-			slog.Error("freshet: a Batcher was refused, and has stopped", "error", err)
+			outage.Report(slog.Error, "freshet: a Batcher was refused, and has stopped", "error", err)
 		}
 		b.settle(len(items), committed, err)
 		if !full {
@@ -144,8 +146,8 @@ func (b *Batcher) report(it queuedItem, refusal *PublishError) {
 		return
 	}
 	if time.Since(b.loggedAt) >= time.Second {
+		outage.Report(slog.Error, "freshet: an event was refused", "error", refusal.Error())
 		b.loggedAt = time.Now()
-		slog.Error("freshet: an event was refused", "error", refusal.Error())
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

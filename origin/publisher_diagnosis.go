@@ -31,7 +31,7 @@ func notARelay(status int) string {
 // such as tests with a mock of the relay.
 func (p *Publisher) warnOfURL(req *http.Request, cause string) {
 	if !p.diagnosis.hasWarned.Swap(true) {
-		slog.Warn("freshet: events may not have reached their topics", "host", req.URL.Host, "cause", cause)
+		outage.Report(slog.Warn, "freshet: events may not have reached their topics", "host", req.URL.Host, "cause", cause)
 	}
 }
 

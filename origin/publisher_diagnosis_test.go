@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
@@ -107,6 +108,49 @@ func TestPublisherWarnsOnceAMinute(t *testing.T) {
 		logged.want(1, "getting through again")
 		logged.want(3, "freshet:")
 	})
+}
+
+// A blockedLog takes nothing until it is closed, like a log that publishes its lines into a full buffer.
+type blockedLog chan struct{}
+
+func (l blockedLog) Enabled(context.Context, slog.Level) bool { return true }
+func (l blockedLog) WithAttrs([]slog.Attr) slog.Handler       { return l }
+func (l blockedLog) WithGroup(string) slog.Handler            { return l }
+
+func (l blockedLog) Handle(context.Context, slog.Record) error {
+	<-l
+	return nil
+}
+
+func blockDefaultLog(t *testing.T) {
+	blocked := make(blockedLog)
+	logger, writer, flags := slog.Default(), log.Writer(), log.Flags()
+	slog.SetDefault(slog.New(blocked))
+	t.Cleanup(func() {
+		close(blocked)
+		slog.SetDefault(logger)
+		log.SetOutput(writer)
+		log.SetFlags(flags)
+	})
+}
+
+func TestPublisherDoesNotWaitForABlockedLog(t *testing.T) {
+	for name, status := range map[string]int32{"recovery": 0, "refusal": 403} {
+		t.Run(name, func(t *testing.T) {
+			forEachAPI(t, []string{"http://relay"}, func(t *testing.T, relay *statusRelay, publish func() error) {
+				blockDefaultLog(t)
+				relay.status.Store(503)
+				result := make(chan error, 1)
+				go func() { result <- publish() }()
+				time.Sleep(20 * time.Second)
+				relay.status.Store(status)
+				time.Sleep(time.Minute)
+				if len(result) == 0 {
+					t.Error("the call still waits a minute after the outage")
+				}
+			})
+		})
+	}
 }
 
 func TestPublisherFailsOverWithoutAWarning(t *testing.T) {

@@ -203,7 +203,7 @@ func (s *Stream) reportEnd() {
 	s.mu.Unlock()
 	pending.End(false)
 	if err != nil && s.ctx.Err() == nil {
-		slog.Error("freshet: a Stream was refused, and has stopped", "error", err)
+		outage.Report(slog.Error, "freshet: a Stream was refused, and has stopped", "error", err)
 	}
 }
 

@@ -11,7 +11,22 @@ import (
 const (
 	warnAfter = 12 * time.Second // leaves time to fail over after an attempt's default timeout
 	warnEvery = time.Minute
+	logWait   = time.Second
 )
+
+// Report calls a function of slog, such as slog.Warn, and waits for logWait at most. A program may publish its
+// own log, whose handler then waits for the very goroutine that reports.
+func Report(write func(message string, args ...any), message string, args ...any) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		write(message, args...)
+	}()
+	select {
+	case <-done:
+	case <-time.After(logWait):
+	}
+}
 
 // A Log is shared by all waits of one publisher. The zero value works.
 type Log struct {
@@ -84,6 +99,6 @@ func (w *Wait) End(isCommitted bool) {
 	}
 	l.mu.Unlock()
 	if hasRecovered {
-		slog.Info("freshet: events are getting through again")
+		Report(slog.Info, "freshet: events are getting through again")
 	}
 }
