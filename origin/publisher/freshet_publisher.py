@@ -35,6 +35,7 @@ _WARN_AFTER = 12.0  # leaves time to fail over after an attempt's default timeou
 _WARN_EVERY = 60.0
 _NOT_FOUND_RETRY = 90.0  # some proxies respond 404 while a relay restarts
 _EXIT_FLUSH = 3.0  # for all publishers together
+_LOG_WAIT = 1.0
 
 _WRONG_SUFFIX = "the URL ends in /events, which the publisher adds itself"
 _NOT_A_RELAY = "the response with status {} is not a freshet relay's; check the URL"
@@ -337,7 +338,7 @@ class _Transport:
         is_receipt = isinstance(first, dict) and "topic" in first
         if not is_receipt and not self._has_warned_of_url:  # no error, since mocks of the relay respond so
             self._has_warned_of_url = True
-            _log(logging.WARNING, self.sanitize(f"{url}: {fault}"))
+            _log_from_sender(logging.WARNING, self.sanitize(f"{url}: {fault}"))
 
     def sanitize(self, text: str) -> str:
         """Removes the token, and escapes control characters. A short token could be part of any word."""
@@ -374,7 +375,7 @@ class _OutageLog:
             if not is_committed or self._warned_at == -math.inf:
                 return
             self._warned_at = -math.inf
-        _log(logging.WARNING, "events are getting through again")  # INFO is hidden by default
+        _log_from_sender(logging.WARNING, "events are getting through again")  # INFO is hidden by default
 
     def _watch(self) -> None:
         """Runs until it finds no batch in flight."""
@@ -395,6 +396,17 @@ class _OutageLog:
 def _log(level: int, message: str) -> None:
     # Not at import: logging.config disables the loggers that exist by then.
     logging.getLogger("freshet").log(level, "%s", message)
+
+
+def _log_from_sender(level: int, message: str) -> None:
+    """A program may publish its own log, whose handler then waits for the sender to make room."""
+    thread = threading.Thread(target=_log, args=(level, message), name="freshet-log", daemon=True)
+    try:
+        thread.start()
+    except RuntimeError:  # no thread can start while Python exits
+        _log(level, message)
+    else:
+        thread.join(_LOG_WAIT)
 
 
 _ENCODER = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False)

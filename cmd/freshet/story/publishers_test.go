@@ -268,7 +268,7 @@ func TestPublishCommandFailsAtAnotherServer(t *testing.T) {
 func TestPythonPublisherLifecycle(t *testing.T) {
 	t.Parallel()
 	relay := startProgram(t, plainFlags("127.0.0.1:0")...).URL("plain")
-	for part, want := range map[string]string{"publish": "", "fork": "", "workers": "", "busy": "", "no_thread": "", "abandon": "3 items unconfirmed at exit"} {
+	for part, want := range map[string]string{"publish": "", "fork": "", "workers": "", "busy": "", "no_thread": "", "log_handler": "", "abandon": "3 items unconfirmed at exit"} {
 		t.Run(part, func(t *testing.T) {
 			out, err := publisherCommand(t, "python3", "testdata/publisher/lifecycle.py", relay, part).CombinedOutput()
 			if err != nil || !strings.Contains(string(out), want) {

@@ -1,6 +1,7 @@
 """The parts of TestPythonPublisherLifecycle. Each publishes 0 to 19 to the topic of its name."""
 
 import contextlib
+import logging
 import multiprocessing
 import os
 import sys
@@ -69,6 +70,29 @@ def no_thread() -> None:
         publish()
     publish()
     assert threading.active_count() > 1
+
+
+def log_handler() -> None:
+    """The program publishes its log, and an outage fills the buffer."""
+    freshet_publisher._WARN_AFTER = 0
+    small = freshet_publisher.Publisher(relay, buffer=1)
+    has_warned = threading.Event()
+    urlopen = urllib.request.urlopen
+
+    class Publishing(logging.Handler):
+        def emit(self, record: logging.LogRecord) -> None:
+            has_warned.set()
+            small.publish("log", record.getMessage())
+
+    def open_after_warning(*args: Any, **options: Any) -> Any:
+        has_warned.wait()
+        return urlopen(*args, **options)
+
+    logging.getLogger().addHandler(Publishing())
+    urllib.request.urlopen = open_after_warning
+    for n in range(20):
+        small.publish(topic, n)
+    small.flush()
 
 
 def abandon() -> None:
