@@ -129,7 +129,8 @@ export interface Following {
 
   /**
    * Calls the listener with state() after any topic's state has changed, at most every 16 ms. A
-   * listener that has missed a change is called for that too, soon after subscribe has returned.
+   * listener that has missed a change is called for that too, soon after subscribe has returned,
+   * unless it takes the place of one that unsubscribed within its call for that change.
    * Returns a function that unsubscribes. In React, use useTopic of freshet/react.
    */
   readonly subscribe: (listener: (state: State) => void) => () => void;

@@ -51,6 +51,8 @@ export class Following {
   /** The revision of the snapshots that subscribers were last told of, or will be. */
   #notified;
   #notifications = 0;
+  /** How many subscribers have unsubscribed within their call since the last notification. */
+  #returning = 0;
   #hasWarned = false;
   /** @type {Partial<Record<"notification" | "recovery" | "lapse", ReturnType<typeof setTimeout>>>} */
   #timers = {};
@@ -271,18 +273,27 @@ export class Following {
 
   /**
    * A subscriber that has missed a notification gets one of its own, unless the next for all comes as
-   * soon. Not at once: it may need the returned function, which removes it.
+   * soon. Not at once: it may need the returned function, which removes it. A page that unsubscribes
+   * within a call and subscribes anew has missed nothing, and would be called without end.
    * @param {() => void} notify
    */
   #addSubscriber(notify) {
     const missed = this.#notifications;
-    const remove = this.#listeners.add(CHANGE, notify);
-    if (!missed) return remove;
-    const timer = setTimeout(() => {
+    let isRemoved = false;
+    const call = () => {
+      notify();
+      if (isRemoved) this.#returning++;
+    };
+    const catchUp = () => {
       const isServed = this.#notifications > missed || this.#timers.notification;
-      if (!isServed && !this.#isClosed) notify();
-    }, NOTIFICATION_DELAY);
+      if (isServed || this.#isClosed) return;
+      if (this.#returning) this.#returning--;
+      else call();
+    };
+    const remove = this.#listeners.add(CHANGE, call);
+    const timer = missed ? setTimeout(catchUp, NOTIFICATION_DELAY) : undefined;
     return () => {
+      isRemoved = true;
       clearTimeout(timer);
       remove();
     };
@@ -376,6 +387,7 @@ export class Following {
       this.#timers.notification = undefined;
       this.#notified = this.#snapshots.revision;
       this.#notifications++;
+      this.#returning = 0;
       this.#listeners.emit(CHANGE);
     }, NOTIFICATION_DELAY);
   }

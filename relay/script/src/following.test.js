@@ -59,6 +59,34 @@ test("a late subscriber gets the map once, and the others get no call", async (t
   await wants();
 });
 
+for (const isAsync of [false, true]) {
+  test(`a page that subscribes anew after each call is called only for changes (${isAsync})`, async (t) => {
+    const { following, pass } = start(t, { initial });
+    const sizes = [];
+    function subscribeOnce() {
+      const unsubscribe = following.subscribe((map) => {
+        unsubscribe();
+        sizes.push(map.size);
+        if (isAsync) setTimeout(subscribeOnce, 20);
+        else subscribeOnce();
+      });
+    }
+    subscribeOnce();
+    await pass(200);
+    following.setKeys(["a"]);
+    await pass(200);
+    assert.deepEqual(sizes, [2, 1]);
+
+    const late = t.mock.fn();
+    const unsubscribe = following.subscribe(late);
+    await pass(100);
+    unsubscribe();
+    following.subscribe(late);
+    await pass(100);
+    assert.equal(late.mock.callCount(), 2, "a component that mounts again still gets the map");
+  });
+}
+
 for (const listens of [false, true]) {
   test(`a refusal is printed once, unless the page listens (${listens})`, async (t) => {
     const warn = t.mock.method(console, "warn", () => {});
