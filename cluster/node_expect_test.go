@@ -98,6 +98,28 @@ func TestStateBelowExpect(t *testing.T) {
 	}
 }
 
+// Without a history, a relay that is not ready can have the only copy.
+func TestRestartsBelowExpectLoseNothing(t *testing.T) {
+	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
+		start := func(name string, expect int) *relay {
+			return c.add(name, keyedHistory(""), func(n *Node) { n.Expect = expect })
+		}
+		first := start("r1", 2)
+		<-start("r2", 2).Joined()
+		<-first.Joined()
+		commitPage(t, first, "t", "a", "b")
+		for _, expect := range []int{3, 3, 2, 2} { // a mistake and its correction, relay by relay
+			old := c.relays[0]
+			must(t, old.Drain(t.Context()))
+			old.stop()
+			c.relays = c.relays[1:]
+			start(old.Name, expect)
+			time.Sleep(time.Minute)
+		}
+		wantLogEverywhere(t, c, "a b keys=2")
+	})
+}
+
 func TestDrainBelowExpect(t *testing.T) {
 	onNetwork(t, 0, func(t *testing.T, c *testCluster) {
 		first := c.add("r1", func(n *Node) { n.Expect = 2 })

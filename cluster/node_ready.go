@@ -70,8 +70,9 @@ func (n *Node) becomeReady(ctx context.Context) error {
 }
 
 // meetOthers returns when this relay may join, or leaves. Below Expect it must not join, since it would take over its stored
-// topics under new epochs, and those logs would win however old they are. That does not apply beside a ready relay that
-// may own topics, which has the current logs and may need a standby.
+// topics under new epochs, and those logs would win however old they are. That does not apply beside a relay that already
+// owns topics, which has the current logs and may need a standby. If that one is not ready yet, it may have just met Expect,
+// so this relay first links to all others, which may have newer logs.
 func (n *Node) meetOthers(ctx context.Context, report func(reason error)) error {
 	began, found := time.Now(), false
 	for pause(ctx, meetInterval) && n.members.starting() {
@@ -88,7 +89,8 @@ func (n *Node) meetOthers(ctx context.Context, report func(reason error)) error 
 			continue
 		}
 		_, err := n.countReached(ctx)
-		if err == nil || n.isLinkedToReadyOwner() {
+		isBesideJoining := isLinked && n.isLinkedToOwner(agree.Joining)
+		if err == nil || n.isLinkedToOwner(agree.Ready) || isBesideJoining {
 			break
 		}
 		report(cmp.Or(n.links.checkCompatible(), err))
@@ -96,9 +98,9 @@ func (n *Node) meetOthers(ctx context.Context, report func(reason error)) error 
 	return nil
 }
 
-func (n *Node) isLinkedToReadyOwner() bool {
+func (n *Node) isLinkedToOwner(state agree.State) bool {
 	return slices.ContainsFunc(n.members.Alive(), func(m Member) bool {
-		return m.State == agree.Ready && canOwn(m.Member) && n.links.linked(m.Name)
+		return m.State == state && canOwn(m.Member) && n.links.linked(m.Name)
 	})
 }
 
