@@ -178,7 +178,8 @@ func (v *revocations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id, err := v.record(ctx)
 	if err != nil {
 		v.show(nil) // run tries again
-		writeProblem(w, http.StatusServiceUnavailable, "the tokens are revoked at this relay; the others could not be told yet, and will be once they can be reached")
+		writeProblem(w, http.StatusServiceUnavailable, "the tokens are revoked at this relay; the others could not be told yet, and will be once they can be reached, "+
+			"unless this relay restarts first: repeat this when a relay is ready")
 		return
 	}
 	if err := v.member.Sync(ctx, revocationLog, id); err != nil {
