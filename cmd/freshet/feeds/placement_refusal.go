@@ -19,8 +19,8 @@ import (
 //  5. A second probe passes, and the feed goes to that relay.
 
 const (
-	// A probe can take the wait before the next attempt, within these bounds.
-	leastProbeTime, mostProbeTime = 10 * time.Second, 30 * time.Second
+	// The origin must serve a probe within the wait before the next attempt, which counts within these bounds.
+	leastProbeTime, mostProbeTime = time.Second, 30 * time.Second
 	// patienceWithRetryAfter is how long the first request after a Retry-After is left to the pull.
 	patienceWithRetryAfter = time.Minute
 

@@ -21,9 +21,13 @@ const (
 type probeRequest struct {
 	Log    string               `json:"log"`
 	ID     string               `json:"id"`
-	Within int64                `json:"within"`          // how long the probe may take, in milliseconds; 0 = it must end now
+	Within int64                `json:"within"`          // how soon the origin must serve it, in milliseconds; 0 = it must end now
 	Keys   []string             `json:"keys,omitempty"`  // for a feed with demand
 	Waits  map[string]time.Time `json:"waits,omitempty"` // see origin.Throttle
+}
+
+func (r probeRequest) timeLimit() time.Duration {
+	return min(time.Duration(r.Within)*time.Millisecond, mostProbeTime)
 }
 
 type probeResult struct {
@@ -50,7 +54,7 @@ type probeRun struct {
 // askForProbe returns when another relay's probe has ended, or that relay does not answer.
 func (f *steadyFeed) askForProbe(ctx context.Context, relay string, keys []string, within time.Duration) probeResult {
 	request := probeRequest{Log: f.topic, ID: rand.Text(), Within: within.Milliseconds(), Keys: firstKeys(keys), Waits: f.throttle.Waits()}
-	ctx, cancel := context.WithTimeout(ctx, within)
+	ctx, cancel := context.WithTimeout(ctx, within+probeHold+probeAnswerTime)
 	defer cancel()
 	unanswered := probeResult{Outcome: probeDeclined}
 	for ctx.Err() == nil {
@@ -118,7 +122,7 @@ func (f *Feeds) probeFor(request probeRequest) *probeRun {
 	if !mayStart || f.ctx == nil {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(f.ctx, min(time.Duration(request.Within)*time.Millisecond, mostProbeTime))
+	ctx, stop := context.WithTimeout(f.ctx, request.timeLimit()+probeHold)
 	p := &probeRun{id: request.ID, stop: stop, done: make(chan struct{})}
 	feed.probe.Store(p)
 	f.pulls.Go(func() {

@@ -39,6 +39,8 @@ func (f *steadyFeed) runProbe(ctx context.Context, settings config.Feed, client 
 	defer stop(nil)
 	sink := &probeSink{stop: stop, isPoll: settings.Poll > 0}
 	source.Sink, source.Store, source.Log, source.Health = sink, sink, sink, sink.noteHealth
+	overdue := time.AfterFunc(request.timeLimit(), sink.stopUnlessServed)
+	defer overdue.Stop()
 	f.mu.Lock()
 	from := f.place.Place
 	f.mu.Unlock()
@@ -91,6 +93,15 @@ func (s *probeSink) noteHealth(_ string, failure error) {
 	case !works && s.hold != nil:
 		s.hold.Stop()
 		s.hold = nil
+	}
+}
+
+// stopUnlessServed keeps a probe that hangs from delaying the owner's next attempt.
+func (s *probeSink) stopUnlessServed() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.hold == nil {
+		s.stop(errors.New("it was not served before the feed's next attempt was due"))
 	}
 }
 

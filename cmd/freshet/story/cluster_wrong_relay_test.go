@@ -117,6 +117,7 @@ func TestWrongRelay(t *testing.T) {
 		{"a probe takes the only connection", true, withOneSlot(false)},
 		{"refused at an origin with one connection", true, withOneSlot(true)},
 		{"Retry-After", true, retryAfterBindsProbes},
+		{"probes hang", false, probesHang},
 		{"only probes are served", true, onlyProbesServed},
 		{"quiet", true, servedAtR1(", event_timeout: 1s", streaming("", true))},
 		{"idle", false, servedAtR1(", idle_timeout: 1s", streaming("", true))},
@@ -359,6 +360,27 @@ func retryAfterBindsProbes(t *testing.T, o *pickyOrigin) {
 		t.Error("no other relay has tried the origin")
 	}
 	s.wantNoMove()
+}
+
+// A firewall drops the other relays' requests, which shows only when the origin fails.
+func probesHang(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("poll")))
+	time.Sleep(15 * time.Second)
+	began := time.Now()
+	o.treat(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, "r2", "r3")
+	o.treat(answering(http.StatusBadGateway), "r1")
+	time.Sleep(40 * time.Second)
+	if len(o.visitsSince(began, "/poll", "r2", "r3")) == 0 {
+		t.Error("no other relay has tried the origin")
+	}
+	polls := o.visitsSince(began, "/poll", "r1")
+	for i := 1; i < len(polls); i++ {
+		if pause := polls[i].at.Sub(polls[i-1].at); pause > 1200*time.Millisecond {
+			t.Errorf("r1 has paused for %v, want 1 s", pause)
+		}
+	}
+	s.wantNoMove()
+	o.wantNoOverlaps()
 }
 
 // Whichever relay has the feed is refused. It goes round once at most.
