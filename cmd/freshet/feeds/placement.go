@@ -13,7 +13,7 @@ import (
 // where the feed goes. Its home is the relay that the hash names.
 //
 //	the feed                               goes to                        when
-//	is not refused                         its home                       that has been ready for homeAfter
+//	is at another relay                    its home                       that has been ready for homeAfter
 //	began as the cluster formed            its home                       at once, before viewers are there
 //	was refused while its home was away    its home                       at once: nothing is lost by trying
 //	is refused                             a relay whose probe passes     see placement_refusal.go
@@ -170,11 +170,11 @@ func (f *steadyFeed) isDueAtHome(home fitness, now situation) bool {
 	readyAt := time.Now().Add(-time.Duration(home.ReadyFor) * time.Millisecond)
 	own := f.all.readyAt.Load()
 	isForming := own != nil && time.Since(*own) < formingTime && readyAt.Sub(*own).Abs() < startSpread
-	if isForming {
+	if isForming || time.Since(readyAt) >= homeAfter {
 		return true
 	}
 	if now.refusedSince.IsZero() {
-		return time.Since(readyAt) >= homeAfter
+		return false
 	}
 	return now.refusedSince.Before(readyAt) || now.refusedSince.Before(f.homeAwayAt)
 }

@@ -106,6 +106,7 @@ func TestWrongRelay(t *testing.T) {
 		{"two are refused", true, twoRefused},
 		{"no return before a restart", true, noReturnBeforeRestart},
 		{"the stand-in is refused", false, standInRefused},
+		{"the stand-in must wait", true, standInThrottled},
 		{"the other side is refused", true, otherSideRefused},
 		{"a crash loop", true, crashLoop},
 		{"down for all for 20 s", false, downForAll(20*time.Second, 0)},
@@ -224,7 +225,32 @@ func standInRefused(t *testing.T, o *pickyOrigin) {
 	viewer.wantWhole(o)
 }
 
-// The same after a partition, in which the origin has served only the relay that was cut off.
+// No probe can show that the home is served. The feed goes there after two minutes all the same.
+func standInThrottled(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	viewer := recordStream(t, s.member("r3"), "sse")
+	time.Sleep(5 * time.Second)
+	s.member("r1").leave()
+	s.member("r1").restart()
+	time.Sleep(time.Minute)
+	o.treat(askingToWait("50"), "r2", "r3")
+	time.Sleep(homecoming - time.Minute)
+	if pulled := s.member("r1").count("freshet_feeds_pulled"); pulled != 1 {
+		t.Errorf("r1 pulls %v feeds, want 1", pulled)
+	}
+	time.Sleep(50 * time.Second)
+	viewer.wantWhole(o)
+	s.wantSum("freshet_feed_unreadable", 0)
+}
+
+func askingToWait(seconds string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", seconds)
+		w.WriteHeader(http.StatusTooManyRequests)
+	}
+}
+
+// The feed returns at once after a partition, in which the origin has served only the relay that was cut off.
 func otherSideRefused(t *testing.T, o *pickyOrigin) {
 	o.treat(answering(http.StatusConflict), "r2", "r3")
 	s := newStageFromR1(t, o.feeds(o.settings("sse")))
