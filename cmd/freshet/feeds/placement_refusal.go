@@ -17,12 +17,12 @@ import (
 //  3. The probe passes. The origin may just have recovered, so the pull begins its backoff anew.
 //  4. The pull is still refused. The probe may have taken the origin's only connection, so one probe is not enough.
 //  5. A second probe passes, and the feed goes to that relay.
+//
+// No probe follows a Retry-After. It would take the request that the origin has promised to the pull, and prove nothing.
 
 const (
 	// The origin must serve a probe within the wait before the next attempt, which counts within these bounds.
 	leastProbeTime, mostProbeTime = time.Second, 30 * time.Second
-	// patienceWithRetryAfter is how long the first request after a Retry-After is left to the pull.
-	patienceWithRetryAfter = time.Minute
 
 	// These count from a probe that has passed.
 	retryAfterProbe = time.Second
@@ -69,11 +69,13 @@ func (f *steadyFeed) AttemptEnded(_ error, wasServed bool) {
 func (f *steadyFeed) OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) (mostWait time.Duration) {
 	r := f.standing.noteRefused()
 	r.ration.refill(time.Since(r.since), statusOf(cause))
-	window := probeWindow{from: time.Now().Add(held), due: time.Now().Add(max(wait, held)), keys: keys}
+	window := probeWindow{due: time.Now().Add(wait), keys: keys}
+	isThrottled := held > 0 || len(f.probeThrottle.Waits()) > 0
+	lacksKeys := f.pulled.Load().KeyPlan != nil && len(keys) == 0 // a probe without keys would prove nothing
 	switch {
-	case f.pulled.Load().KeyPlan != nil && len(keys) == 0: // a probe without keys would prove nothing
+	case isThrottled, lacksKeys:
 		r.heir = ""
-	case r.heir == "" && r.isWorthProbing(wait, held):
+	case r.heir == "" && r.isWorthProbing(wait):
 		r.heir = f.findHeir(ctx, &r.ration, window)
 		r.passedAt = time.Now()
 	case r.heir != "" && time.Since(r.passedAt) >= confirmFrom:
@@ -85,20 +87,13 @@ func (f *steadyFeed) OriginRefused(ctx context.Context, cause error, wait, held 
 	return max(time.Since(r.passedAt), retryAfterProbe)
 }
 
-// isWorthProbing takes the pull's backoff, and for how long Retry-After holds all requests back.
-func (r *refusal) isWorthProbing(wait, held time.Duration) bool {
-	lasted := time.Since(r.since)
-	// A probe takes its own time, or brings another Retry-After.
-	delaysPull := held > 0 && held+max(held, probeHold) > wait
-	if delaysPull {
-		return lasted >= patienceWithRetryAfter
-	}
-	return r.isExpected || lasted+wait >= outageDelay
+// isWorthProbing takes the pull's backoff.
+func (r *refusal) isWorthProbing(wait time.Duration) bool {
+	return r.isExpected || time.Since(r.since)+wait >= outageDelay
 }
 
 // A probeWindow is the pause between two attempts of the pull.
 type probeWindow struct {
-	from time.Time // the end of a Retry-After
 	due  time.Time // the next attempt
 	keys []string  // of the last one
 }
@@ -135,24 +130,12 @@ func (f *steadyFeed) confirmHeir(ctx context.Context, r *refusal, window probeWi
 }
 
 func (f *steadyFeed) probeAt(ctx context.Context, relay string, window probeWindow) probeResult {
-	if !pause(ctx, time.Until(window.from)) {
+	if ctx.Err() != nil {
 		return probeResult{Outcome: probeDeclined}
 	}
 	result := f.askForProbe(ctx, relay, window.keys, min(max(time.Until(window.due), leastProbeTime), mostProbeTime))
-	f.heed(result.Waits)
+	f.probeThrottle.Merge(result.Waits)
 	return result
-}
-
-// heed takes the Retry-After that a probe has got, and records it for a successor.
-func (f *steadyFeed) heed(waits map[string]time.Time) {
-	if !f.throttle.Merge(waits) {
-		return
-	}
-	f.change(func() {
-		if f.moved == nil {
-			f.moved = new(f.place)
-		}
-	})
 }
 
 // yield hands the feed to another relay, which ends ctx. If that takes too long, the feed stays.

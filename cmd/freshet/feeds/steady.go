@@ -57,6 +57,10 @@ type steadyFeed struct {
 	probe    atomic.Pointer[probeRun]      // the newest at this relay; nil = none
 	standing standing
 
+	// probeThrottle has the Retry-After that this relay's probes have got at others. It holds back only probes,
+	// since the origin may have banned just that relay.
+	probeThrottle origin.Throttle
+
 	homeAwayAt time.Time // when its home was last unavailable, or was this relay; owned by placeFeeds
 
 	hold *cluster.Hold // gives the feed's log an owner while there is a source; owned by the caller of use

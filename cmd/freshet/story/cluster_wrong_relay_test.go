@@ -119,6 +119,7 @@ func TestWrongRelay(t *testing.T) {
 		{"refused at an origin with one connection", true, withOneSlot(true)},
 		{"Retry-After", true, retryAfterBindsProbes},
 		{"probes hang", false, probesHang},
+		{"Retry-After for the other relays", false, probesBanned},
 		{"only probes are served", true, onlyProbesServed},
 		{"quiet", true, servedAtR1(", event_timeout: 1s", streaming("", true))},
 		{"idle", false, servedAtR1(", idle_timeout: 1s", streaming("", true))},
@@ -371,10 +372,7 @@ func retryAfterBindsProbes(t *testing.T, o *pickyOrigin) {
 	s := newStageFromR1(t, o.feeds(o.settings("sse")))
 	time.Sleep(15 * time.Second)
 	began := time.Now()
-	o.treat(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Retry-After", "40")
-		w.WriteHeader(http.StatusTooManyRequests)
-	}, threeRelays...)
+	o.treat(askingToWait("40"), threeRelays...)
 	time.Sleep(5 * time.Minute)
 	visits := o.visitsSince(began, "/sse", threeRelays...)
 	for i := 1; i < len(visits); i++ {
@@ -382,8 +380,26 @@ func retryAfterBindsProbes(t *testing.T, o *pickyOrigin) {
 			t.Errorf("%s has come %v after %s, want 40 s", visits[i].relay, pause, visits[i-1].relay)
 		}
 	}
-	if len(o.visitsSince(began, "/sse", "r2", "r3")) == 0 {
-		t.Error("no other relay has tried the origin")
+	if probes := o.visitsSince(began, "/sse", "r2", "r3"); len(probes) > 0 {
+		t.Errorf("other relays have taken requests that were due to r1: %+v", probes)
+	}
+	s.wantNoMove()
+}
+
+// The origin has banned the other relays, which shows only when it fails.
+func probesBanned(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	viewer := recordStream(t, s.member("r2"), "sse")
+	time.Sleep(15 * time.Second)
+	began := time.Now()
+	o.treat(askingToWait("3600"), "r2", "r3")
+	o.treat(answering(http.StatusBadGateway), "r1")
+	time.Sleep(time.Minute)
+	o.treat(nil, "r1")
+	time.Sleep(32 * time.Second) // the longest backoff, and an event
+	viewer.wantWhole(o)
+	if probes := o.visitsSince(began, "/sse", "r2", "r3"); len(probes) != 1 {
+		t.Errorf("want one probe, and none before its Retry-After: %+v", probes)
 	}
 	s.wantNoMove()
 }
