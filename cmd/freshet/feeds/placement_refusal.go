@@ -12,7 +12,7 @@ import (
 // A relay that its origin refuses cannot tell whether all others are refused too. A move would tell, but it costs
 // what the pull remembers, and restarts the alerts. So the feed moves only on evidence:
 //
-//  1. The origin refuses this relay, and viewers will be told before the next attempt.
+//  1. The origin refuses this relay twice in a row, and viewers will be told before the next attempt.
 //  2. Right after that, another relay probes the origin (probe.go). The pull waits, so the two never read at once.
 //  3. The probe passes. The origin may just have recovered, so the pull begins its backoff anew.
 //  4. The pull is still refused. The probe may have taken the origin's only connection, so one probe is not enough.
@@ -39,6 +39,7 @@ type refusal struct {
 	isExpected bool // the feed has left this relay for a failure before
 
 	// Owned by the pull.
+	isBlip   bool // it is the first failure of a pull that has worked
 	ration   probeRation
 	heir     string // the relay whose probe has passed; "" = none
 	passedAt time.Time
@@ -89,7 +90,8 @@ func (f *steadyFeed) OriginRefused(ctx context.Context, cause error, wait, held 
 
 // isWorthProbing takes the pull's backoff.
 func (r *refusal) isWorthProbing(wait time.Duration) bool {
-	return r.isExpected || time.Since(r.since)+wait >= outageDelay
+	willBeMarked := time.Since(r.since)+wait >= outageDelay
+	return r.isExpected || willBeMarked && !r.isBlip
 }
 
 // A probeWindow is the pause between two attempts of the pull.

@@ -141,9 +141,11 @@ func (s *standing) noteAccepted() {
 func (s *standing) noteRefused() *refusal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.refusal == nil {
+	isFirst := s.refusal == nil
+	if isFirst {
 		s.refusal = &refusal{since: cmp.Or(s.triedSince, time.Now()), isExpected: s.isBlamed, ration: newProbeRation()}
 	}
+	s.refusal.isBlip = isFirst && s.triedSince.IsZero()
 	return s.refusal
 }
 

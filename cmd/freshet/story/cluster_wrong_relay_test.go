@@ -120,6 +120,7 @@ func TestWrongRelay(t *testing.T) {
 		{"Retry-After", true, retryAfterBindsProbes},
 		{"probes hang", false, probesHang},
 		{"Retry-After for the other relays", false, probesBanned},
+		{"single polls fail", false, singlePollsFail},
 		{"only probes are served", true, onlyProbesServed},
 		{"quiet", true, servedAtR1(", event_timeout: 1s", streaming("", true))},
 		{"idle", false, servedAtR1(", idle_timeout: 1s", streaming("", true))},
@@ -423,6 +424,23 @@ func probesHang(t *testing.T, o *pickyOrigin) {
 	}
 	s.wantNoMove()
 	o.wantNoOverlaps()
+}
+
+// Requests count towards a quota, and a failure that is over by the next poll is no reason to move.
+func singlePollsFail(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(strings.Replace(o.settings("poll"), "poll: 1s", "poll: 10s", 1)))
+	time.Sleep(15 * time.Second)
+	began := time.Now()
+	for range 3 {
+		o.treat(answering(http.StatusInternalServerError), "r1")
+		time.Sleep(10 * time.Second)
+		o.treat(nil, "r1")
+		time.Sleep(10 * time.Second)
+	}
+	if polls := o.visitsSince(began, "/poll", threeRelays...); len(polls) != 6 {
+		t.Errorf("%d requests in a minute, want 6", len(polls))
+	}
+	s.wantNoMove()
 }
 
 // Whichever relay has the feed is refused. It goes round once at most.
