@@ -18,8 +18,6 @@ var (
 	tokenInLink   = regexp.MustCompile(`(?:^|[?&;])access_token=([^&#\s"'>]+)`)
 	wholeJWT      = regexp.MustCompile(`eyJ[\w-]+\.[\w-]+\.[\w-]+`)
 	encryptedJWT  = regexp.MustCompile(`eyJ[\w-]+\.[\w-]*\.[\w-]{16,22}\.[\w-]+\.[\w-]+`) // the third part is the IV
-	// A line that has only words with the syntax of bearer tokens (RFC 6750, section 2.1).
-	tokenList = regexp.MustCompile(`(?m)^[\w.~+/=, \t\r-]+$`)
 	// A JWT, or the start of one.
 	dottedText = regexp.MustCompile(`eyJ[\w-]+(\.[\w-]+)*`)
 	jwtHeader  = regexp.MustCompile(`^\{.*"(alg|typ|kid)"`)
@@ -31,7 +29,7 @@ var (
 type paste struct {
 	tokens []string // JWTs, publish tokens and ids; at least one
 	// lookalikes are texts around those tokens that may be publish tokens themselves: one can contain a
-	// JWT, look like a link or a cookie, or stand in a list.
+	// JWT, or look like a link or a cookie.
 	lookalikes []string
 	isDamaged  bool // it has the start of a JWT that cannot be read
 }
@@ -54,7 +52,7 @@ func parsePaste(text string) paste {
 	}
 	// A JWT is recognized by any part of its signature, but a publish token of that form needs all of it.
 	unwrapped := wholeJWT.FindAllString(joinLines(text), -1)
-	for _, other := range slices.Concat(literals, unwrapped, findListed(text), []string{trimmed, text}) {
+	for _, other := range slices.Concat(literals, unwrapped, []string{trimmed, text}) {
 		if !slices.Contains(p.tokens, other) {
 			p.lookalikes = appendNew(p.lookalikes, other)
 		}
@@ -72,13 +70,6 @@ func findLiterals(text string) (literals []string) {
 		literals = append(literals, match[1])
 	}
 	return literals
-}
-
-// findListed returns the words of the lines that may list bare tokens. Those of other lines would only use up
-// the relay's room for revocations.
-func findListed(text string) []string {
-	lists := strings.Join(tokenList.FindAllString(text, -1), " ")
-	return strings.Fields(strings.ReplaceAll(lists, ",", " "))
 }
 
 // findJWTs returns the JWTs of a text, also those that a link has escaped or line breaks have split. It
