@@ -18,7 +18,8 @@ import (
 //  4. The pull is still refused. The probe may have taken the origin's only connection, so one probe is not enough.
 //  5. A second probe passes, and the feed goes to that relay.
 //
-// No probe follows a Retry-After. It would take the request that the origin has promised to the pull, and prove nothing.
+// A probe follows a Retry-After only if the pull's backoff has room for that twice. Otherwise it would take the
+// request that the origin has promised to the pull, and prove nothing.
 
 const (
 	// The origin must serve a probe within the wait before the next attempt, which counts within these bounds.
@@ -70,8 +71,9 @@ func (f *steadyFeed) AttemptEnded(_ error, wasServed bool) {
 func (f *steadyFeed) OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) (mostWait time.Duration) {
 	r := f.standing.noteRefused()
 	r.ration.refill(time.Since(r.since), statusOf(cause))
-	window := probeWindow{due: time.Now().Add(wait), keys: keys}
-	isThrottled := held > 0 || len(f.probeThrottle.Waits()) > 0
+	window := probeWindow{from: time.Now().Add(held), due: time.Now().Add(wait), keys: keys}
+	wouldDelayPull := held > 0 && held+probeHold+held > wait
+	isThrottled := wouldDelayPull || len(f.probeThrottle.Waits()) > 0
 	lacksKeys := f.pulled.Load().KeyPlan != nil && len(keys) == 0 // a probe without keys would prove nothing
 	switch {
 	case isThrottled, lacksKeys:
@@ -96,6 +98,7 @@ func (r *refusal) isWorthProbing(wait time.Duration) bool {
 
 // A probeWindow is the pause between two attempts of the pull.
 type probeWindow struct {
+	from time.Time // the end of a Retry-After
 	due  time.Time // the next attempt
 	keys []string  // of the last one
 }
@@ -132,7 +135,7 @@ func (f *steadyFeed) confirmHeir(ctx context.Context, r *refusal, window probeWi
 }
 
 func (f *steadyFeed) probeAt(ctx context.Context, relay string, window probeWindow) probeResult {
-	if ctx.Err() != nil {
+	if !pause(ctx, time.Until(window.from)) {
 		return probeResult{Outcome: probeDeclined}
 	}
 	result := f.askForProbe(ctx, relay, window.keys, min(max(time.Until(window.due), leastProbeTime), mostProbeTime))

@@ -118,6 +118,7 @@ func TestWrongRelay(t *testing.T) {
 		{"a probe takes the only connection", true, withOneSlot(false)},
 		{"refused at an origin with one connection", true, withOneSlot(true)},
 		{"Retry-After", true, retryAfterBindsProbes},
+		{"a short Retry-After for one", true, brieflyThrottledAtR1},
 		{"probes hang", false, probesHang},
 		{"Retry-After for the other relays", false, probesBanned},
 		{"single polls fail", false, singlePollsFail},
@@ -385,6 +386,25 @@ func retryAfterBindsProbes(t *testing.T, o *pickyOrigin) {
 		t.Errorf("other relays have taken requests that were due to r1: %+v", probes)
 	}
 	s.wantNoMove()
+}
+
+// The backoff grows until it has room for a probe.
+func brieflyThrottledAtR1(t *testing.T, o *pickyOrigin) {
+	s := newStageFromR1(t, o.feeds(o.settings("sse")))
+	viewer := recordStream(t, s.member("r3"), "sse")
+	time.Sleep(15 * time.Second)
+	began := time.Now()
+	o.treat(askingToWait("1"), "r1")
+	time.Sleep(time.Minute)
+	viewer.wantWhole(o)
+	s.wantSum("freshet_feed_takeovers_total", 1)
+	visits := o.visitsSince(began, "/sse", threeRelays...)
+	for i := 1; i < len(visits); i++ {
+		pause := visits[i].at.Sub(visits[i-1].at)
+		if visits[i-1].relay == "r1" && pause < time.Second {
+			t.Errorf("%s has come %v after r1 was refused, want 1 s", visits[i].relay, pause)
+		}
+	}
 }
 
 // The origin has banned the other relays, which shows only when it fails.
