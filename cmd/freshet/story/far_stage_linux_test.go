@@ -31,6 +31,8 @@ type farStage struct {
 	hubs   []farRelay
 	edges  []farRelay
 	mirror farRelay
+
+	hasRandomText bool // in its quotes, instead of the fields that never change
 }
 
 type farRelay struct {
@@ -115,23 +117,33 @@ func (s *farStage) quote(ctx context.Context, topic string, events, keys int) {
 	items := make([]map[string]string, events)
 	for i := range items {
 		key, price := fmt.Sprintf("K%04d", rand.N(keys)), 500*rand.Float64()
+		rest := `"venue":"frankfurt","market":"match-winner","status":"open","currency":"EUR"`
+		if s.hasRandomText {
+			rest = `"ref":"` + randomText(len(rest)-len(`"ref":""`)) + `"`
+		}
 		items[i] = map[string]string{"topic": topic, "key": key, "data": fmt.Sprintf(
-			`%d {"symbol":%q,"bid":%.2f,"ask":%.2f,"size":%d,"volume":%d,"venue":"frankfurt","market":"match-winner","status":"open","currency":"EUR"}`,
-			time.Now().UnixMilli(), key, price, price+0.02, 100*rand.N(50), rand.N(10_000_000))}
+			`%d {"symbol":%q,"bid":%.2f,"ask":%.2f,"size":%d,"volume":%d,%s}`,
+			time.Now().UnixMilli(), key, price, price+0.02, 100*rand.N(50), rand.N(10_000_000), rest)}
 	}
 	s.publish(ctx, items)
 }
 
 // notify publishes events of 2 KB without keys, which hardly compress.
 func (s *farStage) notify(topic string, events int) {
-	items, noise := make([]map[string]string, events), make([]byte, 1500)
+	items := make([]map[string]string, events)
 	for i := range items {
-		for at := range noise {
-			noise[at] = byte(rand.Uint32())
-		}
-		items[i] = map[string]string{"topic": topic, "data": "notice " + base64.StdEncoding.EncodeToString(noise)}
+		items[i] = map[string]string{"topic": topic, "data": "notice " + randomText(2000)}
 	}
 	s.publish(s.t.Context(), items)
+}
+
+// randomText returns so many characters of Base64.
+func randomText(length int) string {
+	noise := make([]byte, length)
+	for at := range noise {
+		noise[at] = byte(rand.Uint32())
+	}
+	return base64.StdEncoding.EncodeToString(noise)[:length]
 }
 
 // listen starts a viewer that counts the new events of notify.

@@ -16,6 +16,18 @@ var narrowScript = flag.String("narrow.script", "../../../relay/script/freshet.j
 
 const narrowDelay = 20 * time.Millisecond // one way
 
+// A narrowTicker is the relay's setting and the kind of data on which a page's bytes depend.
+type narrowTicker struct {
+	name          string
+	coalesce      time.Duration
+	hasRandomText bool // see farStage
+}
+
+var (
+	coalescedTicker = narrowTicker{name: "coalesced", coalesce: 500 * time.Millisecond}
+	narrowTickers   = []narrowTicker{{name: "defaults"}, {name: "random", hasRandomText: true}, coalescedTicker}
+)
+
 // BenchmarkNarrow measures pages with freshet.js on a ticker of 200 keys and 20 events a second: how
 // they recover on a path with twice the bandwidth that they need, and what each option takes.
 func BenchmarkNarrow(b *testing.B) {
@@ -41,16 +53,18 @@ func BenchmarkNarrow(b *testing.B) {
 		{"two-topics", `[["ticker", "quiet"]]`},
 		{"websocket", `["ticker", {"transport": "websocket"}]`},
 	} {
-		b.Run("bytes/"+row.name, func(b *testing.B) {
-			b.ReportMetric(float64(newNarrowStage(b, 1, row.followed).usualRate())/1000, "kB/s")
-			b.ReportMetric(0, "ns/op")
-		})
+		for _, ticker := range narrowTickers {
+			b.Run("bytes/"+ticker.name+"/"+row.name, func(b *testing.B) {
+				b.ReportMetric(float64(newNarrowStage(b, ticker, 1, row.followed).usualRate())/1000, "kB/s")
+				b.ReportMetric(0, "ns/op")
+			})
+		}
 	}
 }
 
 func benchmarkRecovery(b *testing.B, fault func(*narrowStage)) {
 	const pages = 100
-	s := newNarrowStage(b, pages, `["ticker"]`)
+	s := newNarrowStage(b, coalescedTicker, pages, `["ticker"]`)
 	path := world.Path{Delay: narrowDelay, Rate: 2 * s.usualRate()}
 	s.SetPath(path)
 	fault(s)
@@ -80,15 +94,16 @@ type narrowStage struct {
 }
 
 // newNarrowStage returns when all pages are current. followed has the arguments of follow, as JSON.
-func newNarrowStage(b *testing.B, pages int64, followed string) *narrowStage {
+func newNarrowStage(b *testing.B, ticker narrowTicker, pages int64, followed string) *narrowStage {
 	if _, err := os.Stat("../testdata/clients/node_modules/ws"); err != nil {
 		b.Skip("needs the npm packages of make tools")
 	}
 	s := &narrowStage{farStage: farStage{World: world.New(b, world.Path{Delay: narrowDelay}), t: b}}
+	s.hasRandomText = ticker.hasRandomText
 	public := s.Near.Address + ":8443"
 	s.hubs = []farRelay{s.start(s.Near, "relay", 8000, []string{
 		"listen.public=" + public, "tls.self_signed=true", "publish.tokens=publisher-of-this-world",
-		"topics.coalesce=500ms", "limits.address_share=1",
+		"topics.coalesce=" + ticker.coalesce.String(), "limits.address_share=1",
 	})}
 	s.quote(b.Context(), "ticker", 1000, 200)
 	s.quote(b.Context(), "quiet", 1, 1)
