@@ -14,6 +14,19 @@
 // time. Then it does what the protocol decides, in order: events go to Rings, messages to Links, answers to whoever waits. Package agree
 // says what the protocol promises.
 //
+// Any relay forwards a publish to the topic's owner, normally the first relay by rendezvous hashing. The standby's
+// acknowledgement makes the event visible and completes the publish. Each follower then appends the event to its ring,
+// at the same position:
+//
+//	      relay A                     relay B                      relay C
+//	POST ─▶ relay                                          GET ◀── relay
+//	          │ Commit                                               ▲ LogGrew
+//	       cluster ── publish ──▶ cluster, owner ── entries ──▶ cluster, follower
+//	                                 │  ▲  │                         (its region's parent
+//	                            append  ack └─ LogGrew ─▶ relay       may stand between)
+//	                                 ▼  │
+//	                              cluster, standby
+//
 // While the protocol is free, a publisher or a link's reader calls it on its own goroutine, and writes the resulting messages itself.
 // Otherwise its input waits for the loop, which handles all that waits in one step. So an idle relay has no hand-offs, and a busy one batches.
 //

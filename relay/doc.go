@@ -21,6 +21,18 @@
 // The relay knows no cluster and no feed. Logs commits the events that are published, and reports to Topics. An
 // Upstream pulls topics while they have subscribers. An Intake takes the events of feeds.
 //
+// # The path of an event
+//
+//  1. A POST or a feed brings an event. The relay validates it and encodes it once as SSE. Logs deduplicates it and
+//     assigns a position. A single relay is a cluster of one, which commits on the publisher's goroutine.
+//  2. ringbuf.Ring.Append copies the bytes into the topic's ring and adds the id line. The bytes are immutable from
+//     then on.
+//  3. Each event loop with subscribers of the topic is woken, without data. Wakeups coalesce.
+//  4. The loop visits the topic's connections in bounded turns. Each stream is an 8-byte cursor that yields a slice of
+//     the ring. All streams of a connection are framed into one buffer, encrypted once and written once.
+//  5. Nothing is queued for a slow viewer. Its cursor stays put until the socket has room. If the ring moves past the
+//     cursor, the viewer gets freshet.gap.
+//
 // # Fixed bounds
 //
 // docs/reference/limits.md has the limits that users plan for. These have no setting:
