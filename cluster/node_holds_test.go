@@ -1,9 +1,13 @@
 package cluster
 
 import (
+	"log/slog"
 	"maps"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"freshet/cluster/agree"
 )
 
 func TestHoldsAreCounted(t *testing.T) {
@@ -44,5 +48,29 @@ func TestHoldsAreCounted(t *testing.T) {
 
 		second.Release()
 		want("all released", 0)
+	})
+}
+
+// A view holds its cursor log and inspects it at once, often while the loop is still in an earlier step.
+func TestHoldPrecedesALaterInspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New("relay", nil)
+		n.Alone, n.Log = true, slog.New(slog.DiscardHandler)
+		go func() { _ = n.Run(t.Context()) }()
+		<-n.Joined()
+		time.Sleep(time.Second)
+
+		const log = agree.CursorLog + "t"
+		stepGoesOn := make(chan struct{})
+		n.post(func() { <-stepGoesOn })
+		synctest.Wait()
+		defer n.Hold(log).Release()
+		go func() {
+			synctest.Wait() // for Inspect's question
+			close(stepGoesOn)
+		}()
+		if in, err := n.Inspect(t.Context(), log); err != nil || in.Ring == nil {
+			t.Errorf("the log is open: %v, %v; want it open", in.Ring != nil, err)
+		}
 	})
 }

@@ -17,7 +17,17 @@ func (n *Node) Close(topic string) { n.enqueue(func() { n.relay.Close(n.now, top
 
 // Inspect describes a log that this relay owns or holds.
 func (n *Node) Inspect(ctx context.Context, log string) (agree.Inspection, error) {
-	return ask(ctx, n, func() agree.Inspection { return n.relay.Inspect(log) })
+	in, err := ask(ctx, n, func() agree.Inspection {
+		n.runQueued() // the caller's hold may have come during this step
+		return n.relay.Inspect(log)
+	})
+	if err != nil || in.Ring != nil {
+		return in, err
+	}
+	// A log that the hold has created opens when that step ends.
+	n.relayMu.Lock()
+	defer n.relayMu.Unlock()
+	return n.relay.Inspect(log), nil
 }
 
 // RepeatOwnership calls OwnershipChanged again for everything that this relay owns.
