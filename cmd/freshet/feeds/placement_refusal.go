@@ -39,11 +39,11 @@ type refusal struct {
 	since      time.Time
 	isExpected bool // the feed has left this relay for a failure before
 
-	// Owned by the pull.
-	isBlip   bool // it is the first failure of a pull that has worked
-	ration   probeRation
-	heir     string // the relay whose probe has passed; "" = none
-	passedAt time.Time
+	// Owned by the pull, which also calls standing.noteRefused.
+	isFirstFailure bool // the pull has worked until this attempt
+	ration         probeRation
+	heir           string // the relay whose probe has passed; "" = none
+	passedAt       time.Time
 }
 
 // noteHealth takes what the Source reports to its Health.
@@ -93,7 +93,7 @@ func (f *steadyFeed) OriginRefused(ctx context.Context, cause error, wait, held 
 // isWorthProbing takes the pull's backoff.
 func (r *refusal) isWorthProbing(wait time.Duration) bool {
 	willBeMarked := time.Since(r.since)+wait >= outageDelay
-	return r.isExpected || willBeMarked && !r.isBlip
+	return r.isExpected || willBeMarked && !r.isFirstFailure
 }
 
 // A probeWindow is the pause between two attempts of the pull.

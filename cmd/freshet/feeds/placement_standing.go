@@ -145,7 +145,7 @@ func (s *standing) noteRefused() *refusal {
 	if isFirst {
 		s.refusal = &refusal{since: cmp.Or(s.triedSince, time.Now()), isExpected: s.isBlamed, ration: newProbeRation()}
 	}
-	s.refusal.isBlip = isFirst && s.triedSince.IsZero()
+	s.refusal.isFirstFailure = isFirst && s.triedSince.IsZero()
 	return s.refusal
 }
 
