@@ -70,9 +70,9 @@ func (n *Node) becomeReady(ctx context.Context) error {
 }
 
 // meetOthers returns when this relay may join, or leaves. Below Expect it must not join, since it would take over its stored
-// topics under new epochs, and those logs would win however old they are. That does not apply beside a relay that already
-// owns topics, which has the current logs and may need a standby. If that one is not ready yet, it may have just met Expect,
-// so this relay first links to all others, which may have newer logs.
+// topics under new epochs, and those logs would win however old they are. That does not apply beside a relay that has joined
+// and may own topics, which has the current logs and may need a standby. If that one is not ready yet, it may have just met
+// Expect, so this relay first links to all others, which may have newer logs.
 func (n *Node) meetOthers(ctx context.Context, report func(reason error)) error {
 	began, found := time.Now(), false
 	for pause(ctx, meetInterval) && n.members.starting() {
