@@ -19,7 +19,8 @@ import (
 //  5. A second probe passes, and the feed goes to that relay.
 //
 // A probe follows a Retry-After only if the pull's backoff has room for that twice. Otherwise it would take the
-// request that the origin has promised to the pull, and prove nothing.
+// request that the origin has promised to the pull, and prove nothing. A poll's backoff never has room: it
+// needs every request that a rate limit allows, and Retry-After may understate that limit.
 
 const (
 	// The origin must serve a probe within the wait before the next attempt, which counts within these bounds.
@@ -41,7 +42,7 @@ type refusal struct {
 
 	// Owned by the pull, which also calls standing.noteRefused.
 	isFirstFailure bool // the pull has worked until this attempt
-	ration         probeRation
+	ration         *probeRation
 	heir           string // the relay whose probe has passed; "" = none
 	passedAt       time.Time
 }
@@ -70,16 +71,18 @@ func (f *steadyFeed) AttemptEnded(_ error, wasServed bool) {
 // OriginRefused is an optional method of origin.Log.
 func (f *steadyFeed) OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) (mostWait time.Duration) {
 	r := f.standing.noteRefused()
-	r.ration.refill(time.Since(r.since), statusOf(cause))
+	r.ration.refill(statusOf(cause))
 	window := probeWindow{from: time.Now().Add(held), due: time.Now().Add(wait), keys: keys}
-	wouldDelayPull := held > 0 && held+probeHold+held > wait
+	_, isPoll := f.pulled.Load().Transport.(origin.HTTPPoll)
+	hasRoom := !isPoll && held+probeHold+held <= wait
+	wouldDelayPull := held > 0 && !hasRoom
 	isThrottled := wouldDelayPull || len(f.probeThrottle.Waits()) > 0
 	lacksKeys := f.pulled.Load().KeyPlan != nil && len(keys) == 0 // a probe without keys would prove nothing
 	switch {
 	case isThrottled, lacksKeys:
 		r.heir = ""
 	case r.heir == "" && r.isWorthProbing(wait):
-		r.heir = f.findHeir(ctx, &r.ration, window)
+		r.heir = f.findHeir(ctx, r.ration, window)
 		r.passedAt = time.Now()
 	case r.heir != "" && time.Since(r.passedAt) >= confirmFrom:
 		f.confirmHeir(ctx, r, window, cause)

@@ -31,10 +31,11 @@ type standing struct {
 	// Guarded by mu.
 	mu          sync.Mutex
 	isOwner     bool
-	move        move      // the last that place was told
-	refusal     *refusal  // of the pull here; nil = there is none
-	triedSince  time.Time // the start of a pull that the origin has not accepted yet; zero = it has
-	unableSince time.Time // see steadyFeed.inability; zero = it is able, or no owner
+	move        move         // the last that place was told
+	refusal     *refusal     // of the pull here; nil = there is none
+	ration      *probeRation // of the pull's last refusal; nil = it has had none
+	triedSince  time.Time    // the start of a pull that the origin has not accepted yet; zero = it has
+	unableSince time.Time    // see steadyFeed.inability; zero = it is able, or no owner
 
 	hasYielded    bool // the feed has left for a refusal since this process started
 	isBlamed      bool // it has left for any failure, and nothing shows that this is mended
@@ -124,7 +125,7 @@ func (s *standing) setMove(m move) {
 func (s *standing) beginPull() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refusal, s.triedSince = nil, time.Now()
+	s.refusal, s.ration, s.triedSince = nil, nil, time.Now()
 }
 
 // noteAccepted ends a refusal.
@@ -143,7 +144,11 @@ func (s *standing) noteRefused() *refusal {
 	defer s.mu.Unlock()
 	isFirst := s.refusal == nil
 	if isFirst {
-		s.refusal = &refusal{since: cmp.Or(s.triedSince, time.Now()), isExpected: s.isBlamed, ration: newProbeRation()}
+		since := cmp.Or(s.triedSince, time.Now())
+		if s.ration == nil || !s.ration.isInUse() {
+			s.ration = newProbeRation(since)
+		}
+		s.refusal = &refusal{since: since, isExpected: s.isBlamed, ration: s.ration}
 	}
 	s.refusal.isFirstFailure = isFirst && s.triedSince.IsZero()
 	return s.refusal

@@ -8,29 +8,47 @@ import (
 const (
 	// firstProbes come at once, since the first relay that is asked may be wrong too.
 	firstProbes = 2
-	// One more follows whenever the refusal has lasted three times as long, within these intervals.
+	// One more follows whenever the ration has lasted three times as long, within these intervals.
 	leastProbeInterval, mostProbeInterval = 20 * time.Second, 4 * time.Minute
 	// So does one for each new status, up to this many statuses: the origin may be back, though not for this relay.
 	probedStatuses = 4
 	// declinedFor is how long a relay is not asked again that has made no probe.
 	declinedFor = 5 * time.Second
+	// rationKeptFor is how long after a probe a new refusal continues the ration.
+	rationKeptFor = 10 * time.Minute
 )
 
-// A probeRation limits the probes of one refusal, so that an origin which is down for all gets only a few.
+// A probeRation limits the probes of refusals that follow each other closely, so that an origin gets only a few
+// if it is down for all, or limits their rate.
 type probeRation struct {
+	since    time.Time // the start of its first refusal
 	left     int
-	nextAt   time.Duration // the refusal's age at which left rises
+	nextAt   time.Duration // the age at which left rises
 	statuses []int         // that the origin has answered; 0 = none
 
 	probedAt, declinedAt map[string]time.Time // by relay
 }
 
-func newProbeRation() probeRation {
-	return probeRation{left: firstProbes, nextAt: leastProbeInterval, probedAt: map[string]time.Time{}, declinedAt: map[string]time.Time{}}
+func newProbeRation(since time.Time) *probeRation {
+	return &probeRation{
+		since: since, left: firstProbes, nextAt: leastProbeInterval,
+		probedAt: map[string]time.Time{}, declinedAt: map[string]time.Time{},
+	}
 }
 
-// refill takes the refusal's age, and the status of its newest attempt.
-func (r *probeRation) refill(age time.Duration, status int) {
+// isInUse reports whether a probe was made within rationKeptFor.
+func (r *probeRation) isInUse() bool {
+	for _, at := range r.probedAt {
+		if time.Since(at) < rationKeptFor {
+			return true
+		}
+	}
+	return false
+}
+
+// refill takes the status of the newest attempt.
+func (r *probeRation) refill(status int) {
+	age := time.Since(r.since)
 	if age >= r.nextAt {
 		r.left++
 		r.nextAt = age + min(2*age, mostProbeInterval)
