@@ -89,6 +89,7 @@ var upgradingAnchors = []string{
 	"upgrading.md#from-060-to-070",
 	"upgrading.md#from-070-to-080",
 	"upgrading.md#from-080-to-090",
+	"upgrading.md#from-090-to-0100",
 	"upgrading.md#incompatible-releases",
 	"upgrading.md#rolling-back",
 	"upgrading.md#unsafe-with-an-older-release",
