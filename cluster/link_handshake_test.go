@@ -183,6 +183,7 @@ func TestUpgradeRefusals(t *testing.T) {
 			if status, _, _ = strings.Cut(status, " "); status != want || b.linked("a") {
 				t.Errorf("%q got %q, want status %q", request, response, want)
 			}
+			time.Sleep(time.Second) // net/http lingers after a request with an unread body
 		})
 	}
 }

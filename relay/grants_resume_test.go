@@ -29,7 +29,7 @@ func resumePage(t *testing.T, r *Relay, target, id string, login []string) (next
 	if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || w.Code != http.StatusOK {
 		t.Fatalf("%s after %s: %d %s", target, id, w.Code, w.Body)
 	}
-	return page.ID, fmt.Sprintf("%s reset %v%s", keysOfPage(w), page.Reset, page.Gap)
+	return page.ID, fmt.Sprintf("%s reset %v%s", keysOfPage(w), page.Reset, string(page.Gap))
 }
 
 func wantResume(t *testing.T, r *Relay, target, id string, login []string, want string) (next string) {
