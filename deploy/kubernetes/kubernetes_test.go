@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// previousRelease is the commit of release 0.7.0.
-const previousRelease = "ddd25ebf"
+// previousRelease is the commit of the last release.
+const previousRelease = "03e19533"
 
 func TestOperations(t *testing.T) {
 	n := newNamespace(t)

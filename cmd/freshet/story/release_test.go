@@ -41,6 +41,7 @@ var releases = []release{
 	newRelease("0.7.0", "aae7bb8e"),
 	newRelease("0.8.0", "99d02d2e"),
 	newRelease("0.9.0", "ddd25ebf"),
+	newRelease("0.10.0", "03e19533"),
 }
 
 func newRelease(number, commit string) release {
