@@ -22,6 +22,7 @@ var topicsCommand = &cli.Command{
 	Summary: "list the topics of a relay or cluster",
 	Details: `Lists topics by name. EVENTS, KEYS and BYTES are what a topic retains. VIEWERS is the sum over
 all relays. RULE is the matching entry of topics.rules. AGE is the time since the last event.
+SOURCE is "down" if viewers are told that the topic's source is down, or would be.
 
 ` + cli.AdminHelp,
 	Define: func(flags *flag.FlagSet) cli.Action {
@@ -79,7 +80,7 @@ func fetchTopics(ctx context.Context, t *cli.Terminal, admin *cli.Admin, q catal
 
 func writeTopics(w io.Writer, topics []catalog.Topic) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "TOPIC\tEVENTS\tKEYS\tBYTES\tVIEWERS\tRULE\tAGE\tSTATUS")
+	fmt.Fprintln(table, "TOPIC\tEVENTS\tKEYS\tBYTES\tVIEWERS\tRULE\tAGE\tSTATUS\tSOURCE")
 	for _, t := range topics {
 		age, status := "-", "open"
 		if t.Age != nil {
@@ -91,7 +92,11 @@ func writeTopics(w io.Writer, topics []catalog.Topic) error {
 		if t.Partial {
 			status += ",partial"
 		}
-		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", t.Topic, t.Events, t.Keys, t.Bytes, t.Viewers, cmp.Or(t.Rule, "-"), age, status)
+		source := "-" // not "up": without an event_timeout, nothing notices a dead publisher
+		if t.Down {
+			source = "down"
+		}
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", t.Topic, t.Events, t.Keys, t.Bytes, t.Viewers, cmp.Or(t.Rule, "-"), age, status, source)
 	}
 	return table.Flush()
 }

@@ -40,6 +40,25 @@ tests:
               summary: a could not read the feed scores, which has moved to another relay
               runbook: runbook.md#freshetfeedunreadable
 
+  - name: a publisher dies and its viewers change relays, another pauses, and a feed is down
+    interval: 1m
+    input_series:
+      - {series: 'freshet_relay_quiet_topics{job="freshet", instance="a"}', values: "2x3 0x20"}
+      - {series: 'freshet_relay_quiet_topics{job="freshet", instance="b"}', values: "0x3 2x6 0x10"}
+      - {series: 'freshet_relay_quiet_topics{job="freshet-pause", instance="c"}', values: "0x2 1x3 0x20"}
+      - {series: 'freshet_relay_quiet_topics{job="freshet-feed", instance="d"}', values: "0x20"}
+      - {series: 'freshet_relay_down_topics{job="freshet-feed", instance="d"}', values: "5x20"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: FreshetTopicsQuiet}
+      - eval_time: 6m
+        alertname: FreshetTopicsQuiet
+        exp_alerts:
+          - exp_labels: {job: freshet, severity: warning}
+            exp_annotations:
+              summary: "Watched topics of freshet are past their event_timeout: a publisher may have stopped"
+              runbook: runbook.md#freshettopicsquiet
+      - {eval_time: 11m, alertname: FreshetTopicsQuiet}
+
   - name: viewers give up while they wait at one relay, and turn from HTTP/3 to TCP at another
     interval: 1m
     input_series:

@@ -181,6 +181,15 @@ groups:
           summary: "Feed {{ $labels.feed }} has had no event for 30 minutes"
           runbook: runbook.md#freshetfeedsilent
 
+      # One alert for the cluster, since viewers move between relays. The gauge leaves out feeds that are down.
+      - alert: FreshetTopicsQuiet
+        expr: max by (job) (freshet_relay_quiet_topics) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Watched topics of {{ $labels.job }} are past their event_timeout: a publisher may have stopped"
+          runbook: runbook.md#freshettopicsquiet
+
       # Relays are scraped at different times, so their counts disagree now and then during a rollout.
       # A relay that cannot join serves nobody, and is FreshetRelayNotReady.
       - alert: FreshetClusterDivided

@@ -112,6 +112,12 @@ var allFaults = []fault{
 		s.member("r0", wrong.URL("gossip"), "-feed", origin+"/events/scores=scores")
 		return []string{wrong.URL("admin")}
 	}},
+	{"freshet-abandoned", []string{"FreshetTopicsQuiet"}, func(s *scene) []string {
+		relay := s.relay("-set", "topics.rules=[{match: scores, event_timeout: 1s}]")
+		s.publish(relay, "scores")
+		s.view(relay, "scores", "")
+		return []string{relay.URL("admin")}
+	}},
 	{"freshet-divided", []string{"FreshetClusterDivided"}, func(s *scene) []string {
 		return []string{s.member("one", "").URL("admin"), s.member("other", "").URL("admin")}
 	}},

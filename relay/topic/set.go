@@ -73,7 +73,8 @@ type Set struct {
 	shared  sharedTexts // within copies
 	deltas  budget      // see differ
 
-	lateText *rate.Limiter // in bytes; see lateTextPerSecond
+	lateText        *rate.Limiter // in bytes; see lateTextPerSecond
+	silenceWarnings *rate.Limiter // in log lines
 
 	archives      archives
 	snapshots     snapshots
@@ -111,6 +112,8 @@ func New(c Config) *Set {
 		deltas:   budget{most: int64(c.Memory) / deltasShare},
 		archives: newArchives(&c),
 		sources:  sources{began: time.Now()},
+
+		silenceWarnings: newSilenceWarnings(),
 	}
 	for i := range s.shards {
 		s.shards[i].byName = make(map[string]*topic)
@@ -118,6 +121,7 @@ func New(c Config) *Set {
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.metrics = newMetrics(s)
 	s.registerStateMetrics()
+	s.registerSourceMetrics()
 	return s
 }
 

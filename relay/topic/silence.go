@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"sync/atomic"
 	"time"
+
+	"freshet/ringbuf"
 )
 
 // A silence says whether a topic has had no event for its rule's EventTimeout. It is up to date
@@ -21,6 +23,8 @@ type silence struct {
 	timer   *time.Timer // nil = it was never set
 	isAhead bool        // the log's last event lies in the future: a clock was set back
 	armed   bool        // the timer will fire no later than the timeout can pass
+
+	isLogged bool // guarded by audience.mu too; the operator has been warned of this outage
 }
 
 // current returns the newest change. s and the result can be nil.
@@ -58,6 +62,9 @@ func (t *topic) noteGrowth() {
 	}
 	a.mu.Lock()
 	s.grew = time.Now()
+	if a.present == 0 { // nothing else notices that the outage has ended
+		s.isLogged = false
+	}
 	armed := s.armed
 	a.mu.Unlock()
 	if !armed {
@@ -73,9 +80,13 @@ func (t *topic) checkSilence() {
 	}
 	a.mu.Lock()
 	changed := a.present > 0 && t.updateSilence(time.Now())
+	outage := a.takeUnloggedSilence()
 	a.mu.Unlock()
 	if changed {
 		a.wake()
+	}
+	if outage != nil {
+		t.logSilence(outage.since)
 	}
 }
 
@@ -86,13 +97,7 @@ func (t *topic) updateSilence(now time.Time) (changed bool) {
 		s = &silence{began: now, grew: now}
 		t.audience.silence.Store(s) // before the log is read, so that noteGrowth misses no event
 	}
-	ring, timeout := t.ring(), t.eventTimeout()
-	last := ring.LastEvent()
-	if last.IsZero() && ring.Oldest().Seq() > 0 { // the relay that sent the log has not said
-		last = s.began
-	}
-	applies := timeout > 0 && !last.IsZero() && !t.ended.Load()
-	left := timeout - max(now.Sub(last), now.Sub(s.grew))
+	last, left, applies := t.measureSilence(s, t.ring(), now)
 	s.isAhead = last.After(s.grew.Add(time.Second))
 	s.armed = applies && left > 0
 	switch {
@@ -112,6 +117,33 @@ func (t *topic) updateSilence(now time.Time) (changed bool) {
 		s.status.Store(&status)
 	}
 	return changed
+}
+
+// measureSilence returns the time of a log's last event, and what is left of the EventTimeout if that
+// applies. The caller holds audience.mu.
+func (t *topic) measureSilence(s *silence, ring *ringbuf.Ring, now time.Time) (last time.Time, left time.Duration, applies bool) {
+	timeout := t.eventTimeout()
+	last = ring.LastEvent()
+	if last.IsZero() && ring.Oldest().Seq() > 0 { // the relay that sent the log has not said
+		last = s.began
+	}
+	applies = timeout > 0 && !last.IsZero() && !t.ended.Load()
+	left = timeout - max(now.Sub(last), now.Sub(s.grew))
+	return last, left, applies
+}
+
+// isSilent reports whether a subscriber of a log would find its EventTimeout expired. It changes
+// nothing, and needs no subscriber.
+func (t *topic) isSilent(ring *ringbuf.Ring) bool {
+	t.audience.mu.Lock()
+	defer t.audience.mu.Unlock()
+	now := time.Now()
+	s := t.audience.silence.Load()
+	if s == nil {
+		s = &silence{began: now, grew: now}
+	}
+	_, left, applies := t.measureSilence(s, ring, now)
+	return applies && left <= 0
 }
 
 // leaveSilence is called after the last subscriber. An outage is remembered, so that the next

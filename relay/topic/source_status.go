@@ -17,3 +17,20 @@ func (s *Set) SourceOf(name string) (down bool, eventTimeout time.Duration) {
 	_, down = s.sources.downSince(name)
 	return down, eventTimeout
 }
+
+// IsDown reports whether a topic's subscribers here are told that its source is down, or would be if it
+// had any.
+func (s *Set) IsDown(name string) bool {
+	if isReported, _ := s.SourceOf(name); isReported {
+		return true
+	}
+	t := s.find(name)
+	if t == nil {
+		return false
+	}
+	defer s.release(t)
+	t.mu.Lock()
+	ring := t.events() // a log that nobody has opened is not complete, even at its owner
+	t.mu.Unlock()
+	return ring != nil && t.isSilent(ring)
+}

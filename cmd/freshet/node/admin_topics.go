@@ -42,7 +42,7 @@ func (n *Node) localTopics(ctx context.Context, q catalog.Query) ([]catalog.Topi
 		name := sse.TopicOfLog(s.Log)
 		list[i] = catalog.Topic{
 			Topic: name, Events: s.Events, Keys: s.Keys, Bytes: s.Bytes, Viewers: n.relay.SubscribersOf(name),
-			Rule: s.Rule, Partial: s.Partial, Ended: s.Ended,
+			Rule: s.Rule, Partial: s.Partial, Ended: s.Ended, Down: n.relay.Topics().IsDown(name),
 		}
 		if s.Owned && !n.member.Alone {
 			list[i].Owner = n.member.Name

@@ -115,6 +115,7 @@ func (n *Node) mirroredTopics(q catalog.Query) []catalog.Topic {
 		row := catalog.Topic{
 			Topic: t.Name, Events: t.Ring.Len(), Keys: t.Ring.Keys(), Bytes: t.Ring.Bytes(),
 			Viewers: n.relay.SubscribersOf(t.Name), Partial: t.Ring.Partial() || t.Ring.Outdated(nil), Ended: t.Ended,
+			Down: n.relay.Topics().IsDown(t.Name),
 		}
 		row.Age = ageOf(t.Ring.LastEvent())
 		list = append(list, row)

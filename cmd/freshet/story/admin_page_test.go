@@ -16,6 +16,7 @@ func TestAdminPageWithToken(t *testing.T) {
 	t.Parallel()
 	const token = "the-admin-token-of-this-test"
 	relay := startRelay(t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "listen.admin_token="+token, "-set", "limits.memory=64MiB",
+		"-set", "topics.rules=[{match: chat/1, event_timeout: 100ms}]",
 		"-set", "views=[{match: chat/0, topic: failing, transform: 'if . == \"before\" or . == \"after\" then {data: .} else error(\"<b>\") end'}]")
 	publish := func(path, data string) {
 		response, err := http.Post(relay.URL("plain")+"/events/"+path, "", strings.NewReader(data))
@@ -48,6 +49,7 @@ func TestAdminPageWithToken(t *testing.T) {
 	step("wrong token", `token.value = "wrong"; login.requestSubmit()`, `loginError.textContent.includes("rejected")`)
 	step("sign in", `token.value = "`+token+`"; login.requestSubmit()`, `relays.textContent.includes("of 64 MiB") && catalog.rows.length == 16`)
 	step("views", "", `views.rows[1].cells[0].textContent == "chat/0 -> failing" && views.rows[1].cells[5].textContent.includes("<b>")`)
+	step("source", "", `catalog.rows[1].cells[8].textContent == "–" && catalog.rows[2].cells[8].textContent == "down"`)
 	step("next page", `next.click()`, `catalog.rows.length == 4 && next.disabled`)
 	step("search", `search.value = "quo"; search.dispatchEvent(new Event("input"))`, `catalog.rows.length == 2`)
 	step("inspect", `catalog.querySelector("a").click()`, `inspector.open && /^AAPL\d+ sold$/.test(state.rows[1].textContent)`)

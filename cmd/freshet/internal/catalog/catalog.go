@@ -73,6 +73,7 @@ type Topic struct {
 	Age     *float64 `json:"age_seconds,omitempty"` // of the last event; nil = none is known
 	Partial bool     `json:"partial,omitempty"`
 	Ended   bool     `json:"ended,omitempty"`
+	Down    bool     `json:"down,omitempty"` // viewers are told that the source is down, or would be
 }
 
 // A Page is the response to a Query.
@@ -83,9 +84,11 @@ type Page struct {
 }
 
 // Merge makes a page from each relay's first limit+1 topics. Viewers add up. The other figures are
-// the owner's, or else those of the copy with the most events.
+// the owner's, or else those of the copy with the most events. A topic is also down if any relay
+// tells its viewers so.
 func Merge(byRelay map[string][]Topic, limit int) Page {
 	merged := map[string]Topic{}
+	toldDown := map[string]bool{}
 	for _, list := range byRelay {
 		for _, t := range list {
 			best, known := merged[t.Topic]
@@ -93,7 +96,11 @@ func Merge(byRelay map[string][]Topic, limit int) Page {
 			if !known || t.Owner != "" || best.Owner == "" && t.Events > best.Events {
 				best = t
 			}
+			if t.Down && t.Viewers > 0 {
+				toldDown[t.Topic] = true
+			}
 			best.Viewers = viewers
+			best.Down = best.Down || toldDown[t.Topic]
 			merged[t.Topic] = best
 		}
 	}

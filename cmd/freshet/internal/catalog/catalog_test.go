@@ -16,6 +16,23 @@ func TestMerge(t *testing.T) {
 	}
 }
 
+func TestMergeDown(t *testing.T) {
+	for _, c := range []struct {
+		owner, other Topic
+		want         bool
+	}{
+		{Topic{Owner: "x", Down: true}, Topic{}, true},
+		{Topic{Owner: "x"}, Topic{Down: true, Viewers: 1}, true},
+		{Topic{Owner: "x", Viewers: 1}, Topic{Down: true}, false}, // a late copy that nobody reads
+	} {
+		for _, rows := range [][]Topic{{c.owner, c.other}, {c.other, c.owner}} {
+			if got := Merge(map[string][]Topic{"": rows}, 1).Topics[0].Down; got != c.want {
+				t.Errorf("%+v: down is %v, want %v", rows, got, c.want)
+			}
+		}
+	}
+}
+
 func FuzzParseQuery(f *testing.F) {
 	for _, seed := range []string{"", "prefix=a/**&after=a%26b&limit=250", "limit=0", "limit=251", "%"} {
 		f.Add(seed)

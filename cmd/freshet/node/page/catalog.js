@@ -5,7 +5,7 @@ import { $, bytes, duration, input, number, pill, table, topicLink } from "./vie
 
 /**
  * @typedef {{topic: string, events: number, keys: number, bytes: number, viewers: number,
- *   rule?: string, age_seconds?: number, partial?: boolean, ended?: boolean}} Topic
+ *   rule?: string, age_seconds?: number, partial?: boolean, ended?: boolean, down?: boolean}} Topic
  * @typedef {{topics: Topic[], next?: string, missing?: string[]}} Page
  */
 
@@ -26,7 +26,7 @@ function browse(cursors) {
   const query = { prefix: input("search").value.trim(), after: cursors.at(-1) ?? "", limit: String(pageSize) };
   stop();
   stop = poll(interval, () => /** @type {Promise<Page>} */ (get("topics", query)), ({ topics, next = "", missing }) => {
-    table("catalog", ["Topic", "Events", "Keys", "Size", "Viewers", "Rule", "Last event", "Status"], topics.map(row),
+    table("catalog", ["Topic", "Events", "Keys", "Size", "Viewers", "Rule", "Last event", "Status", "Source"], topics.map(row),
       query.prefix ? "No topic has this prefix." : "No topics yet.");
     $("catalogNotice").textContent = missing
       ? `The list may be incomplete: no response from ${missing.join(", ")} (unreachable, or an older release).` : "";
@@ -43,6 +43,7 @@ function row(t) {
   return [
     topicLink(t.topic), number(t.events), number(t.keys), bytes(t.bytes), number(t.viewers), t.rule ?? "–",
     t.age_seconds === undefined ? "–" : `${duration(t.age_seconds)} ago`,
-    t.partial ? pill(`${status}, partial`, "warning") : pill(status, t.ended ? "" : "good"),
+    t.partial ? pill(`${status}, partial`, "warning") : pill(status, t.ended || t.down ? "" : "good"),
+    t.down ? pill("down", "bad") : "–",
   ];
 }
