@@ -199,7 +199,7 @@ kubernetes: ## operate the Helm chart under checked traffic, on the cluster that
 
 .PHONY: hunt
 hunt: ## play 100,000 schedules of faults with the cluster's protocol, in an hour or more (ARGS="-sim.from 200001" plays others)
-	GOGC=800 go test -run '^TestSchedules(WithSmallBounds)?$$' -v -timeout 24h ./cluster/agree -sim.seeds 100000 $(ARGS)
+	GOGC=800 go test -run '^TestSchedules(WithSmallBounds|WithVersions)?$$' -v -timeout 24h ./cluster/agree -sim.seeds 100000 $(ARGS)
 
 .PHONY: attack
 attack: ## attack relays beside honest clients, ATTACK (30s) an attack (ARGS="-run TestAttackSilent" chooses)

@@ -166,6 +166,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.relay = agree.New(config)
 	n.relay.SuspendExpiry(n.suspendsExpiry)
 	n.relay.SetDerived(n.isDerived)
+	n.relay.SetViewOutputs(n.isViewOutput)
 	n.relay.SetHeartbeat(n.watchdog.work.beat)
 	n.relay.DelayForgetting(n.DelayOf)
 	n.answers, n.routes = map[uint64]awaited{}, map[uint64]func(agree.Route){}

@@ -99,5 +99,6 @@ func setOutcome(s *ringbuf.Submission, res agree.Result) {
 		s.Fresh = true
 	default: // without a key, a duplicate comes from this relay's own retry
 		s.ID, s.Fresh = visibleID(res), res.Fresh > 0 || s.Key == ""
+		s.Outdated = res.Outdated
 	}
 }

@@ -257,6 +257,10 @@ func (n *Node) carryOut(out agree.Output) {
 		case agree.Wanted, agree.Sourced:
 			n.tellSources(d)
 		case agree.Notice:
+			if d.Name == unversionedNotice {
+				n.warnOfUnversioned(d)
+				continue
+			}
 			n.metrics.notice(d.Name)
 			n.changes.add(n.now, d)
 			if d.Name == skipNotice {

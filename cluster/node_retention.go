@@ -16,6 +16,7 @@ type retention struct {
 		since time.Time
 		count int
 	}
+	unversioned logLimit // by rule
 
 	mu    sync.Mutex
 	usage ringbuf.Usage // written under both locks
@@ -58,5 +59,15 @@ func (n *Node) warnOfLoss(d agree.StateLost) {
 	}
 	if w.count++; w.count <= mostLossWarnings {
 		n.Log.Warn("a topic's state lost keys and is now partial", "topic", sse.TopicOfLog(d.Topic), "limit", d.Cause.Limit())
+	}
+}
+
+// unversionedNotice is the protocol's Notice of events without a usable version. Its Detail is the rule's match.
+const unversionedNotice = "unversioned"
+
+func (n *Node) warnOfUnversioned(d agree.Notice) {
+	if n.retention.unversioned.allow(n.now, d.Detail) {
+		n.Log.Warn("an event passed without a usable version", "topic", sse.TopicOfLog(d.Topic), "rule", d.Detail,
+			"want", "JSON data whose version field is always a number, or always a time with a zone")
 	}
 }

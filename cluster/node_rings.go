@@ -62,12 +62,13 @@ type deferralObserver interface {
 
 // isDerived reports whether a view or a feed derives a log's events from its state. IsDerived is an optional part
 // of Rings and of Sources.
-func (n *Node) isDerived(log string) bool {
-	derives := func(part any) bool {
-		writer, ok := part.(interface{ IsDerived(topic string) bool })
-		return ok && writer.IsDerived(sse.TopicOfLog(log))
-	}
-	return derives(n.Rings) || derives(n.Sources)
+func (n *Node) isDerived(log string) bool { return n.isViewOutput(log) || derives(n.Sources, log) }
+
+func (n *Node) isViewOutput(log string) bool { return derives(n.Rings, log) }
+
+func derives(part any, log string) bool {
+	writer, ok := part.(interface{ IsDerived(topic string) bool })
+	return ok && writer.IsDerived(sse.TopicOfLog(log))
 }
 
 func (n *Node) tellDeferred(d agree.Deferred) {

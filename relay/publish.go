@@ -175,6 +175,9 @@ func (r *Relay) publishEvent(ctx context.Context, topic, key string, e sse.Event
 		return Receipt{}, err
 	}
 	entry.Last = last
+	if e.Key != "" && r.hasVersions(topic) {
+		return r.commitVersioned(ctx, topic, memoryKey(key, e.ID), entry)
+	}
 	return r.commit(ctx, topic, memoryKey(key, e.ID), 0, entry)
 }
 
@@ -349,6 +352,7 @@ type published struct {
 	ID        string `json:"id"`
 	Count     uint64 `json:"count"`
 	Duplicate bool   `json:"duplicate,omitempty"`
+	Outdated  bool   `json:"outdated,omitempty"`
 	// Incomplete says why the last event of a stream was not published.
 	Incomplete string `json:"incomplete,omitempty"`
 }
@@ -366,7 +370,7 @@ func (r *Relay) answerPublished(w http.ResponseWriter, topic string, receipt Rec
 	w.Header()["Content-Type"] = []string{"application/json"}
 	w.WriteHeader(code)
 	// If this fails, the publisher repeats the request.
-	_ = json.NewEncoder(w).Encode(published{topic, receipt.ID, receipt.Count, receipt.Duplicate, incomplete})
+	_ = json.NewEncoder(w).Encode(published{topic, receipt.ID, receipt.Count, receipt.Duplicate, receipt.isOutdated, incomplete})
 }
 
 func (r *Relay) refusePublish(w http.ResponseWriter, req *http.Request, p *Problem) {

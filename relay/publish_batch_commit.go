@@ -21,6 +21,8 @@ type batchResult struct {
 	Topic string `json:"topic"`
 	ID    string `json:"id,omitempty"`    // "" = the topic was ended without an event, or a snapshot changed nothing
 	Count int    `json:"count,omitempty"` // of a snapshot: the events that it took
+
+	Outdated bool `json:"outdated,omitempty"` // the event was dropped for its version
 }
 
 // A partialBatch extends the Problem about a batch that failed during its commit.
@@ -59,7 +61,7 @@ func (b *pendingBatch) commit(ctx context.Context) (batchReceipt, *Problem) {
 		if s.Err != nil {
 			return batchReceipt{}, b.explainFailure(submissions)
 		}
-		receipt.Results[i] = batchResult{Topic: t.name, ID: s.ID}
+		receipt.Results[i] = batchResult{Topic: t.name, ID: s.ID, Outdated: s.Outdated}
 		receipt.Duplicate = receipt.Duplicate && !s.Fresh
 	}
 	return receipt, nil
@@ -121,7 +123,7 @@ func (b *pendingBatch) explainFailure(submissions []ringbuf.Submission) *Problem
 	for _, e := range b.events {
 		t := &b.topics[e.topic]
 		s := &submissions[t.start+e.ordinal]
-		outcomes.add(e.item+1, batchResult{Topic: t.name, ID: s.ID}, s.Err, s.Key)
+		outcomes.add(e.item+1, batchResult{Topic: t.name, ID: s.ID, Outdated: s.Outdated}, s.Err, s.Key)
 	}
 	return outcomes.problem("events")
 }

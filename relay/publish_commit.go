@@ -16,6 +16,8 @@ type Receipt struct {
 	ID        string // of the last event
 	Count     uint64 // number of the last committed event, counted from 1: under the key, or without a key in the body
 	Duplicate bool   // all events had been committed before
+
+	isOutdated bool // the only event was dropped for its version
 }
 
 // commit commits the events. The arguments are those of Logs.Commit.
@@ -28,6 +30,26 @@ func (r *Relay) commit(ctx context.Context, topic, key string, number uint64, ev
 		return Receipt{}, r.explain(err, key)
 	}
 	return Receipt{ID: id, Count: count, Duplicate: fresh == 0}, nil
+}
+
+// hasVersions reports whether the logs may drop a topic's keyed events for their version.
+func (r *Relay) hasVersions(topic string) bool {
+	rules := r.topics.Rules()
+	return rules != nil && r.logs.batches != nil && rules.For(topic).Version != nil
+}
+
+// commitVersioned commits one event as a batch, since Logs.Commit cannot report a drop. It keeps the body.
+func (r *Relay) commitVersioned(ctx context.Context, topic, key string, event ringbuf.Entry) (Receipt, error) {
+	if err := r.checkPublishable(topic); err != nil {
+		return Receipt{}, err
+	}
+	batch := []ringbuf.Submission{{Log: sse.LogName(topic), Key: key, Entry: event}}
+	r.logs.batches.CommitBatch(ctx, batch)
+	s := &batch[0]
+	if s.Err != nil {
+		return Receipt{}, r.explain(s.Err, key)
+	}
+	return Receipt{ID: s.ID, Count: 1, Duplicate: !s.Fresh, isOutdated: s.Outdated}, nil
 }
 
 // checkPublishable refuses a view's output, and a name that an older relay of the cluster would not serve to subscribers.

@@ -89,7 +89,7 @@ func (r *Relay) publishStream(w http.ResponseWriter, req *http.Request, topic, k
 			outcome = postedDuplicate
 		}
 		if why := p.incomplete(); why != "" {
-			_ = json.NewEncoder(w).Encode(published{topic, p.total.ID, p.total.Count, false, why})
+			_ = json.NewEncoder(w).Encode(published{Topic: topic, ID: p.total.ID, Count: p.total.Count, Incomplete: why})
 		}
 		r.metrics.posted(outcome)
 	default:

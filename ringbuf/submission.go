@@ -10,4 +10,8 @@ type Submission struct {
 	ID    string // under which subscribers get the event
 	Fresh bool   // it had not been committed before
 	Err   error  // why it was not committed
+
+	// Outdated says that it was dropped for Rule.Version, which counts as its commit. ID is then the
+	// position of the log's newest event.
+	Outdated bool
 }

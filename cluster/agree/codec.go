@@ -60,7 +60,10 @@ var messages = [...]message{
 		c.fields(&m.Topic, &m.Epoch, &m.Lineage, &m.Head)
 		c.birth(&m.birth)
 	}),
-	11: of(func(c *coder, m *Append) { c.fields(&m.Topic, &m.Epoch, &m.Mark, &m.First, &m.Copy, &m.Visible) }),
+	11: of(func(c *coder, m *Append) {
+		c.fields(&m.Topic, &m.Epoch, &m.Mark, &m.First, &m.Copy, &m.Visible)
+		c.optional(tagDrops, &m.drops)
+	}),
 	12: of(func(c *coder, m *Ack) { c.fields(&m.Topic, &m.Epoch, &m.Mark) }),
 	13: of(func(c *coder, m *Refuse) { c.fields(&m.Topic, &m.Epoch, &m.Owner, &m.OwnerEpoch) }),
 	14: of(func(c *coder, m *Dismiss) { c.fields(&m.Topic, &m.Epoch, &m.Owner, &m.Visible) }),

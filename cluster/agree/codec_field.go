@@ -105,7 +105,11 @@ func (c *coder) position(p *Position) { c.fields(&p.Epoch, &p.Seq) }
 func (c *coder) span(s *Span)         { c.fields(&s.Epoch, &s.First) }
 func (c *coder) branch(b *Branch)     { c.fields(&b.Epoch, &b.First, &b.After) }
 func (c *coder) adoption(a *Adoption) { c.fields(&a.Former, &a.At) }
-func (c *coder) result(r *Result)     { c.fields(&r.Outcome, &r.Position, &r.ID, &r.Count, &r.Fresh) }
+
+func (c *coder) result(r *Result) {
+	c.fields(&r.Outcome, &r.Position, &r.ID, &r.Count, &r.Fresh)
+	c.optionalGroup(tagOutdated, r.Outdated || r.dropped > 0, func(c *coder) { c.fields(&r.Outdated, &r.dropped) })
+}
 
 func (c *coder) note(n *Note) {
 	c.fields(&n.Alias.Former, &n.Alias.Seq)

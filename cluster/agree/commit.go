@@ -286,7 +286,7 @@ func (r *Relay) onEnlisted(t *topic, from string, m Enlisted) {
 	c.Ended = t.ended()
 	o.mark++
 	o.copyMark = o.mark
-	r.send(from, Append{Topic: Topic(t.name), Epoch: o.epoch, Mark: o.mark, First: true, Copy: c, Visible: l.visible})
+	r.send(from, Append{Topic: Topic(t.name), Epoch: o.epoch, Mark: o.mark, First: true, Copy: c, Visible: l.visible, drops: t.takeDrops(true)})
 	o.sent, o.noted, o.toldVisible, o.forceAppend = l.head(), l.noted(), l.visible, false
 	o.flight = append(o.flight, unacked{o.mark, l.head(), r.now})
 	r.at(t, r.now.Add(r.cfg.Silence))
@@ -328,7 +328,8 @@ func (r *Relay) replicate(t *topic) {
 	o.mark++
 	r.send(o.standby, Append{
 		Topic: Topic(t.name), Epoch: o.epoch, Mark: o.mark, Visible: l.visible,
-		Copy: Copy{Entries: l.after(o.sent, l.head()), Notes: l.notesAfter(o.noted), Ended: t.ended()},
+		Copy:  Copy{Entries: l.after(o.sent, l.head()), Notes: l.notesAfter(o.noted), Ended: t.ended()},
+		drops: t.takeDrops(false),
 	})
 	o.sent, o.noted, o.toldVisible, o.forceAppend = l.head(), l.noted(), l.visible, false
 	o.flight = append(o.flight, unacked{o.mark, l.head(), r.now})
@@ -358,6 +359,9 @@ func (r *Relay) onAck(t *topic, from string, m Ack) {
 func (r *Relay) commit(t *topic, seq uint64) {
 	o := t.own
 	r.reveal(t, seq)
+	if o.derived != nil {
+		o.derived.tail.release(t.target())
+	}
 	if o.ending != 0 && o.acked >= o.endMark {
 		ended := o.ending
 		o.ending = 0

@@ -151,6 +151,7 @@
 //	log*.go lineage.go records.go                    the log of a topic, and what is remembered of it
 //	feed.go source.go                                what an origin sends, and when it is asked
 //	expiry.go snapshot.go                            how an owner removes old keys, and replaces a state
+//	versions*.go                                     how it keeps outdated events of a key out
 //	rules.go memory*.go                              rules by topic, and eviction by age and memory
 //	state_repair.go                                  how a relay regains the keys that a smaller limit has cost
 //	backlog.go underway.go                           how long a relay waits for an answer on a slow link

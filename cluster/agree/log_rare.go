@@ -17,7 +17,8 @@ type rarities struct {
 	gone     goneEvent           // the newest of which another relay or the origin told the id
 
 	originals originals
-	reusedIDs bool // see ids.go
+	drops     *records // see versions_drops.go
+	reusedIDs bool     // see ids.go
 }
 
 // goneEvent is an event that this log does not keep any more, or never had.

@@ -148,6 +148,8 @@ type (
 		First   bool
 		Copy    Copy
 		Visible uint64 // committed up to here
+
+		drops []Record // see versions_drops.go
 	}
 	Ack struct {
 		Topic
@@ -284,4 +286,9 @@ type Result struct {
 	ID       string // its id, if the origin set it
 	Count    uint64 // the highest number that is committed under the key
 	Fresh    uint64 // events that were not committed before
+
+	// Outdated says that the last event was dropped for Rule.Version. Position is then the log's head.
+	// In an Answer, a dropped event counts as committed.
+	Outdated bool
+	dropped  uint64 // in Published: the events that were dropped for the first time, which Fresh lacks
 }

@@ -105,6 +105,7 @@ type Relay struct {
 
 	expirySuspended func(name string, fed bool) bool // see SuspendExpiry; nil: never
 	isDerived       func(name string) bool           // see SetDerived; nil: no log is
+	isViewOutput    func(name string) bool           // see SetViewOutputs; nil: no log is
 
 	unrecorded []string                                // topics with news for the history on the disk
 	gapEvent   func(log string, after Position) []byte // see SetGapEvent

@@ -209,12 +209,13 @@ func (s *scenario) transmit(from, to string, m Message) {
 	s.relays[to].Receive(s.clock(to), from, m)
 }
 
-// scripted returns the entry for "text", "key=value" or the removal "key=", each with an optional "#id".
+// scripted returns the entry for "text", "key=value" or the removals "key=" and "-key=value", each with an optional "#id".
 func scripted(text string) Entry {
 	text, id, _ := strings.Cut(text, "#")
+	text, removes := strings.CutPrefix(text, "-")
 	key, value, keyed := strings.Cut(text, "=")
 	switch {
-	case keyed && value == "":
+	case removes, keyed && value == "":
 		text = "key: " + key + "\nremove: true\n" + text
 	case keyed:
 		text = "key: " + key + "\n" + text

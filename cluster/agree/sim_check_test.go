@@ -367,6 +367,7 @@ func (c *checker) shown(n *node, topic string, entries []Entry, held string) {
 		}
 		places[e.Position] = eventName(e)
 		c.noteWrites(topic, []Entry{e})
+		c.checkRises(n, topic, e)
 		if e.ID != "" && c.w.plan.relayIDs {
 			c.fail("%v of %s has the id %q", e.Position, topic, e.ID)
 		}
@@ -448,6 +449,9 @@ func (c *checker) answered(n *node, topic string, e Entry, first, posted time.Du
 	switch res.Outcome {
 	case Committed, Duplicate:
 		c.acks++
+		if c.wasOutdated(topic, e) {
+			return
+		}
 		if res.Outcome == Committed {
 			c.afterEnd(topic, e, posted)
 		}

@@ -464,6 +464,7 @@ func (p *publisher) post() {
 			e.ID = "id:" + name
 		}
 		entries = append(entries, e)
+		p.w.giveVersion(name)
 		p.w.check.publishing(n, topic, name)
 	}
 	n.acks[n.ticket] = func(res Result) {

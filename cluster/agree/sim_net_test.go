@@ -24,6 +24,7 @@ type world struct {
 	subs    []*subscriber
 	origin  *originServer // nil: no feed
 	ender   *ender        // nil: no topic ends
+	race    *race         // nil: events have no versions
 	check   *checker
 	trace   func(format string, args ...any)
 	faults  map[string]int // kinds that fired

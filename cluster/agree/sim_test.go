@@ -306,6 +306,11 @@ func TestSchedules(t *testing.T) {
 
 // runSeeds plays schedules until enough have failed.
 func runSeeds(from, n, enough int, m mutation, failed func(seed uint64, f string)) map[string]int {
+	return runWorlds(from, n, enough, func(w *world) { w.mutate = m }, failed)
+}
+
+// runWorlds is runSeeds for worlds that prepare has changed.
+func runWorlds(from, n, enough int, prepare func(*world), failed func(seed uint64, f string)) map[string]int {
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	var next, failures atomic.Int64
 	next.Store(int64(from))
@@ -320,7 +325,7 @@ func runSeeds(from, n, enough int, m mutation, failed func(seed uint64, f string
 					return
 				}
 				w := newWorld(uint64(seed))
-				w.mutate = m
+				prepare(w)
 				f := w.run()
 				mu.Lock()
 				for k, v := range w.faults {

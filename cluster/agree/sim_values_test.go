@@ -96,6 +96,7 @@ func (c *checker) noteWrites(topic string, entries []Entry) {
 // finalValues checks guarantee 7 against a plain map in which the latest write of each key wins. A
 // write need not win if nobody saw it or all its copies were killed.
 func (c *checker) finalValues(topic string, l *Log) {
+	c.rankWritesByVersion(topic)
 	latest := map[string]int64{}
 	for name, w := range c.writes[topic] {
 		if _, shown := c.first[topic][name]; shown && c.timesLost[topic][name] == 0 {

@@ -233,6 +233,7 @@ func (r *Relay) announce(t *topic) {
 
 // expire forgets old publish keys, and counts the others. It also runs when nothing is published any more.
 func (r *Relay) expire(t *topic) {
+	r.expireDrops(t)
 	l := t.target()
 	l.forget(r.clock, r.cfg.KeyAge)
 	if l.past.len() > 0 {

@@ -254,6 +254,7 @@ components:
         id: {type: string}
         count: {type: integer}
         duplicate: {type: boolean}
+        outdated: {type: boolean, description: The event was dropped for its version.}
         incomplete: {type: string, description: The body ended inside an event.}
     BatchReceipt:
       type: object
@@ -269,6 +270,7 @@ components:
         topic: {type: string}
         id: {type: string}
         count: {type: integer, description: "Of a snapshot: the number of events committed to this topic."}
+        outdated: {type: boolean, description: The event was dropped for its version.}
         item: {type: integer, description: "In an error: the item's number, from 1."}
         status: {type: integer, description: Of a failed event.}
     Problem:

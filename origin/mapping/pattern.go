@@ -47,6 +47,9 @@ func parsePattern(text string) (p pattern, err error) {
 	return p, nil
 }
 
+// isOneField reports whether the pattern is one placeholder with a path, and nothing else.
+func (p pattern) isOneField() bool { return len(p) == 1 && p[0].literal == "" && !p[0].member }
+
 // example returns the text with a letter for each placeholder.
 func (p pattern) example() (text string) {
 	for i := range p {

@@ -20,7 +20,7 @@ func NewEventTime(text string) (*EventTime, error) {
 	if err != nil {
 		return nil, fmt.Errorf("event_time: %w", err)
 	}
-	if len(p) != 1 || p[0].literal != "" || p[0].member {
+	if !p.isOneField() {
 		return nil, fmt.Errorf(`event_time: %q is not one placeholder: write "{path}" or "{$.path}"`, text)
 	}
 	return &EventTime{p[0]}, nil
@@ -78,13 +78,8 @@ var timeLayouts = [...]string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01
 func parseTime(text string) (time.Time, error) {
 	seconds, err := strconv.ParseFloat(text, 64)
 	if err != nil {
-		// RFC 3339, section 5.6, allows lower case, and a space before the time.
-		text = strings.Replace(strings.ToUpper(text), " ", "T", 1)
-		for _, layout := range timeLayouts {
-			at, err := time.Parse(layout, text)
-			if err == nil && at.Unix() >= minUnixSeconds {
-				return at, nil
-			}
+		if at, ok := parseTimestamp(text); ok && at.Unix() >= minUnixSeconds {
+			return at, nil
 		}
 		return time.Time{}, errNoTime
 	}
@@ -94,4 +89,16 @@ func parseTime(text string) (time.Time, error) {
 		}
 	}
 	return time.Time{}, errNoTime
+}
+
+// parseTimestamp reads a time in one of timeLayouts.
+func parseTimestamp(text string) (time.Time, bool) {
+	// RFC 3339, section 5.6, allows lower case, and a space before the time.
+	text = strings.Replace(strings.ToUpper(text), " ", "T", 1)
+	for _, layout := range timeLayouts {
+		if at, err := time.Parse(layout, text); err == nil {
+			return at, true
+		}
+	}
+	return time.Time{}, false
 }

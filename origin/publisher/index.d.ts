@@ -18,6 +18,8 @@ export interface Result {
   id?: string;
   /** How many events a snapshot took; absent if none. */
   count?: number;
+  /** The relay dropped the event, because its key has a higher version. `id` is then the topic's position. */
+  outdated?: boolean;
 }
 
 export interface PublisherOptions {

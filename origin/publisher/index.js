@@ -208,6 +208,11 @@ function topicFault(topic) {
 /** @type {Record<number, string>} */
 const REASONS = { 409: "another event has the same id", 410: "the topic has ended" };
 
+/** Leaves out the item's number, which only a failed batch has. @param {Result} result @returns {Result} */
+function resultOf({ topic, id, outdated }) {
+  return outdated ? { topic, id, outdated } : { topic, id };
+}
+
 /** @param {Queued[]} batch @param {Outcome} outcome */
 function settle(batch, { results = [], failed = [], detail = "" }) {
   const counts = batch.map(({ topics }) => topics.length);
@@ -217,7 +222,7 @@ function settle(batch, { results = [], failed = [], detail = "" }) {
   }
   let at = 0;
   batch.forEach(({ resolve }, i) => {
-    resolve(results.slice(at, (at += counts[i])).map(({ topic, id }) => ({ topic, id })));
+    resolve(results.slice(at, (at += counts[i])).map(resultOf));
   });
 }
 

@@ -88,6 +88,10 @@ topics:                       # what each topic retains: a log of events for rep
                               # - event_timeout: after this long without an event, viewers are told that
                               #   the source is down. This and key_ttl take 100ms to a year; the default,
                               #   0s, is never.
+                              # - version: the field of the data that orders a key's events, such as
+                              #   "{v}". A publisher's event with a lower version is dropped.
+                              # - version_for: how long an event keeps lower versions out, 1s to a
+                              #   year; by default 2m.
                               # - priority: low, normal (the default) or high, the order of eviction.
                               # Example: [{match: chat/*, age: 30d, priority: high}]
 

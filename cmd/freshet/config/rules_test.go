@@ -16,6 +16,13 @@ func TestRuleMistakes(t *testing.T) {
 		"{match: a, priority: urgent}":      `"urgent" is not one of low, normal, high`,
 		"{match: a, ids: both}":             `"both" is not one of origin, relay`,
 		"{match: a, linger: 1s}":            "topics.rules[0].linger: ",
+		`{match: a, version: v}`:            `topics.rules[0].version: "v" is not one placeholder`,
+		`{match: a, version: {v}}`:          "needs quotes",
+		`{match: a, version: "{a}-{b}"}`:    "is not one placeholder",
+		`{match: a, version: "{*}"}`:        "is not one placeholder",
+		`{match: a, version: "{a[0]}"}`:     `topics.rules[0].version: the path "a[0]" has '['`,
+		`{match: a, version_for: 1m}`:       "topics.rules[0].version_for: needs version",
+		`{match: a, version_for: 0s}`:       "topics.rules[0].version_for: 0s is not between 1s and",
 		"chat/*":                            "topics.rules[0]: must be a mapping",
 		strings.Repeat("{match: a},", 1001): "has 1001 rules, at most 1000",
 	} {

@@ -24,7 +24,7 @@ func Of(layers config.Layers, c *config.Config) []string { return list(layers, c
 func list(layers config.Layers, c *config.Config, aboutFeeds []string) (warnings []string) {
 	memory := memlimit.Warnings(int64(c.Limits.Memory), memlimit.OfProcess(layers.Environ))
 	all := slices.Concat(config.Overrides(layers), slips(layers), feedsWithoutTopics(layers), openings(c), traps(c),
-		aboutFeeds, memory, lackOfRoom(c))
+		idleVersions(c), aboutFeeds, memory, lackOfRoom(c))
 	for _, warning := range all {
 		if !slices.Contains(warnings, warning) { // a slip can show in the file and in its value
 			warnings = append(warnings, warning)

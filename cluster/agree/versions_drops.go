@@ -1,0 +1,122 @@
+package agree
+
+import (
+	"encoding/binary"
+	"time"
+)
+
+// A dropped event is answered as a Duplicate, which every release takes for a success. Like any answer, that
+// waits until the newer event is committed.
+//
+// A retry must get the same answer, even if the key's protection has ended meanwhile. So the owner and its
+// standby remember drops for Config.KeyAge. They keep them apart from the records of the log's events, which
+// have a position, and which merges and the history read. The retry of a forgotten drop is judged anew.
+
+const (
+	tagOutdated tag = 80 // Result.Outdated and Result.dropped
+	tagDrops    tag = 81 // Append.drops
+)
+
+// mostDrops is how many drops a log remembers.
+const mostDrops = 1 << 14
+
+// dropKey names one event of a publication.
+func (e *Entry) dropKey() Key {
+	key := e.Key
+	_, low := key.halves()
+	binary.LittleEndian.PutUint64(key[8:], low^e.Number)
+	return key
+}
+
+// dropIfOutdated drops a new entry of a publisher if it is outdated, and returns the answer.
+func (r *Relay) dropIfOutdated(t *topic, v *versionRule, e *Entry) (Result, bool) {
+	if e.Feed.Name != "" || t.hasEnded() || !r.screen(t, v, e.Body) {
+		return Result{}, false
+	}
+	r.rememberDrop(t, e.dropKey(), sum(e.ID, e.Body))
+	res := t.target().dropResult(e)
+	res.dropped = 1
+	return res, true
+}
+
+// findDropped reports whether an entry was dropped before, and returns the answer.
+func (l *Log) findDropped(e *Entry) (Result, bool) {
+	x := l.findDrop(e.dropKey())
+	switch {
+	case x == nil:
+		return Result{}, false
+	case x.Value != sum(e.ID, e.Body):
+		return Result{Outcome: Conflict}, true
+	}
+	return l.dropResult(e), true
+}
+
+// dropResult has the position of the log's newest event, since clients require an id.
+func (l *Log) dropResult(e *Entry) Result {
+	return Result{Outcome: Duplicate, Position: l.position(l.head()), Count: e.Number, Outdated: true}
+}
+
+// rememberDrop notes a drop at the owner. The next Append takes it to the standby.
+func (r *Relay) rememberDrop(t *topic, key Key, digest uint64) {
+	t.target().addDrops(Record{Key: key, Value: digest, Time: uint32(r.clock.Unix()), Kind: Single})
+	t.own.derivations().unsentDrops++
+}
+
+// takeDrops returns the drops for the next Append: those since the last one, or all for a new standby.
+func (t *topic) takeDrops(isFirst bool) (newest []Record) {
+	drops, count := t.target().drops(), 0
+	if d := t.own.derived; d != nil {
+		count = min(d.unsentDrops, drops.len())
+		d.unsentDrops = 0
+	}
+	if isFirst {
+		count = drops.len()
+	}
+	for ; count > 0; count-- {
+		newest = append(newest, *drops.at(drops.next - uint32(count)))
+	}
+	return newest
+}
+
+func (l *Log) drops() *records {
+	if l.rare == nil {
+		return nil
+	}
+	return l.rare.drops
+}
+
+func (l *Log) findDrop(key Key) *Record {
+	for x := range l.drops().matches(&key, 0) {
+		return x
+	}
+	return nil
+}
+
+func (l *Log) addDrops(drops ...Record) {
+	for _, x := range drops {
+		if l.findDrop(x.Key) != nil {
+			continue
+		}
+		if l.rare == nil {
+			l.rare = &rarities{}
+		}
+		if l.rare.drops.len() == mostDrops {
+			l.rare.drops = l.rare.drops.pop()
+		}
+		l.rare.drops = l.rare.drops.push(x)
+	}
+}
+
+// expireDrops forgets old drops, and sets the timer for the next.
+func (r *Relay) expireDrops(t *topic) {
+	for l := t.target(); l.drops().len() > 0; {
+		drops := l.drops()
+		droppedAt := time.Unix(int64(drops.at(drops.oldest).Time)+1, 0) // a record has whole seconds
+		age := r.clock.Sub(droppedAt)                                   // negative if the clock was set back
+		if age.Abs() < r.cfg.KeyAge {
+			r.in(t, r.cfg.KeyAge-age)
+			return
+		}
+		l.rare.drops = drops.pop()
+	}
+}
