@@ -49,6 +49,9 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.8.0
 # What the tests start besides Go: a command and the Debian package that has it.
 NEEDS   := chromium:chromium nghttp:nghttp2-client gtlsclient:ngtcp2-client node:nodejs npm:npm python3:python3 php:php-cli curl:curl ip:iproute2 iptables:iptables buildah:buildah cc:gcc
 SERVERS := nginx:nginx nginx:libnginx-mod-nchan haproxy:haproxy varnishd:varnish traffic_server:trafficserver caddy:caddy prometheus:prometheus promtool:prometheus nats-server:nats-server redis-server:redis-server
+# For the database guide. Libraries are named by their path.
+NEEDS   += $(foreach library,gunicorn psycopg,/usr/lib/python3/dist-packages/$(library):python3-$(library))
+SERVERS += initdb:postgresql postgres:postgresql psql:postgresql
 
 export PATH := $(CURDIR)/$(BIN):$(PATH)
 # The seed of the property tests; 0 draws a new one for each run.

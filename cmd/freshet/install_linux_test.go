@@ -119,3 +119,17 @@ func TestInstallAsksForSudoOnlyIfThatCanHelp(t *testing.T) {
 		}
 	}
 }
+
+func TestInstallFindsALibraryByItsPath(t *testing.T) {
+	c := newInstallCheckout(t)
+	library := filepath.Join(t.TempDir(), "library")
+	if calls := c.run("packages "+library+":a", "KNOWN=a"); calls != "sudo" {
+		t.Errorf("without the library, the calls are %q, want sudo", calls)
+	}
+	if err := os.Mkdir(library, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if calls := c.run("packages "+library+":a", "KNOWN=a"); calls != "" {
+		t.Errorf("with the library, the calls are %q, want none", calls)
+	}
+}
