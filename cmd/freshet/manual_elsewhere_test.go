@@ -14,6 +14,8 @@ var testedElsewhere = []struct{ page, test string }{
 
 	{"docs/guides/big-event.md", "TestRegionsAndBigEvent"},
 	{"docs/guides/cdn.md", "TestCDNPassesTheGuide"},
+	{"docs/guides/database.md", "TestDatabaseWorkers"},
+	{"docs/guides/database.md", "TestDatabaseOutbox"},
 
 	{"docs/operations/deployment.md", "TestHandbook"},
 	{"docs/operations/deployment.md", "TestImage"},

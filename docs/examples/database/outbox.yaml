@@ -1,0 +1,3 @@
+topics:
+  rules:
+    - {match: scores, event_timeout: 30s}

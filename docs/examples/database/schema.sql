@@ -1,0 +1,4 @@
+create table matches (
+  id text primary key,
+  score text not null
+);

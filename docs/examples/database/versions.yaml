@@ -1,0 +1,3 @@
+topics:
+  rules:
+    - {match: scores, version: "{v}", version_for: 2m, event_timeout: 30s}
