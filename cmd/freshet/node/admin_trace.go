@@ -110,7 +110,8 @@ func (n *Node) mirrorFindings(q trace.Query) trace.Findings {
 
 func (n *Node) readLog(q trace.Query, ring *ringbuf.Ring, ended bool) trace.Findings {
 	topics := n.relay.Topics()
-	log := trace.Log{Ring: ring, HasEnded: ended, KeyTTL: topics.Rules().For(q.Topic).KeyTTL}
+	rule := topics.Rules().For(q.Topic)
+	log := trace.Log{Ring: ring, HasEnded: ended, KeyTTL: rule.KeyTTL, VersionFor: rule.VersionFor}
 	log.IsDown, log.EventTimeout = topics.SourceOf(q.Topic)
 	found := log.Read(q.Key)
 	found.Copy.Relay = n.traceName()

@@ -85,3 +85,14 @@ func TestVersionFor(t *testing.T) {
 		}
 	}
 }
+
+func TestTraceMentionsDrops(t *testing.T) {
+	t.Parallel()
+	n := startMember(t, "a", func(c *config.Config) { c.Topics.Rules = &config.Rules{{Match: "t", Version: "{v}"}} })
+	for topic, want := range map[string]bool{"t": true, "other": false} {
+		n.testPublish(t, topic+"?key=k&remove=true", `{"v":5}`)
+		if _, _, got := n.testAdmin(t, "/trace?key=k&topic="+topic); strings.Contains(got, "lower version") != want {
+			t.Errorf("the trace of %s is %s", topic, got)
+		}
+	}
+}

@@ -20,6 +20,7 @@ type Log struct {
 	IsDown       bool // a feed or an upstream is reported as down
 	EventTimeout time.Duration
 	KeyTTL       time.Duration
+	VersionFor   time.Duration // 0 = the rule has no version
 }
 
 // Findings are what one relay knows about a Query.
@@ -71,7 +72,7 @@ func (p Pace) String() string {
 
 // Read returns the findings in a log. The caller names the relay.
 func (l Log) Read(key string) Findings {
-	c := &Copy{EventTimeout: SecondsOf(l.EventTimeout), KeyTTL: SecondsOf(l.KeyTTL)}
+	c := &Copy{EventTimeout: SecondsOf(l.EventTimeout), KeyTTL: SecondsOf(l.KeyTTL), VersionFor: SecondsOf(l.VersionFor)}
 	found := Findings{Copy: c, Head: l.Ring.Head().Seq}
 	if e, ok := Newest(l.Ring, key); ok {
 		c.Value, found.Seq = ValueOf(&e), e.At.Seq

@@ -119,6 +119,7 @@ type Copy struct {
 	LastEvent    *Seconds `json:"last_event_seconds,omitempty"` // the age of the newest event of any key
 	EventTimeout Seconds  `json:"event_timeout_seconds,omitempty"`
 	KeyTTL       Seconds  `json:"key_ttl_seconds,omitempty"`
+	VersionFor   Seconds  `json:"version_for_seconds,omitempty"`
 }
 
 func (c *Copy) has(m Mark) bool { return slices.Contains(c.Marks, m) }
