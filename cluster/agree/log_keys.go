@@ -223,7 +223,7 @@ func (l *Log) isOldestItemRecent(now time.Time, keyAge time.Duration) bool {
 // weighRecords makes the memory of the records and of a long lineage count towards the ring's.
 func (l *Log) weighRecords() {
 	if l.ring != nil {
-		records := l.runs.len() + l.items.len() + l.past.len() + l.drops().len()
+		records := l.runs.len() + l.items.len() + l.past.len()
 		olderSpans := len(l.spans) - len(l.spans.recent())
 		l.ring.SetBeside(records*recordMemory + olderSpans*spanMemory)
 	}

@@ -105,7 +105,9 @@ func (r *Relay) onAppend(t *topic, from string, m Append) {
 		r.apply(t, m.Copy.Notes)
 		t.mark(r)
 	}
-	t.target().addDrops(m.drops...)
+	for _, x := range m.drops {
+		r.addDrop(t.target(), x)
+	}
 	r.reveal(t, m.Visible)
 	if m.Mark != 0 {
 		r.send(from, Ack{Topic(t.name), m.Epoch, m.Mark})

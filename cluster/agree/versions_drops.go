@@ -10,15 +10,33 @@ import (
 //
 // A retry must get the same answer, even if the key's protection has ended meanwhile. So the owner and its
 // standby remember drops for Config.KeyAge. They keep them apart from the records of the log's events, which
-// have a position, and which merges and the history read. The retry of a forgotten drop is judged anew.
+// merges and the history read. The retry of a forgotten drop is judged anew.
 
 const (
 	tagOutdated tag = 80 // Result.Outdated and Result.dropped
 	tagDrops    tag = 81 // Append.drops
 )
 
-// mostDrops is how many drops a log remembers.
-const mostDrops = 1 << 14
+// mostDrops is how many drops of all topics a relay remembers in each Config.KeyAge. It thus holds at most twice as
+// many, about 11 MB. They do not count towards the memory limit, where they would displace keys.
+const mostDrops = 100_000
+
+// A dropBudget counts towards mostDrops.
+type dropBudget struct {
+	renewAt instant
+	left    int
+}
+
+func (b *dropBudget) take(now instant, period time.Duration) bool {
+	if !now.Before(b.renewAt) {
+		*b = dropBudget{renewAt: now.Add(period), left: mostDrops}
+	}
+	if b.left == 0 {
+		return false
+	}
+	b.left--
+	return true
+}
 
 // dropKey names one event of a publication.
 func (e *Entry) dropKey() Key {
@@ -28,12 +46,15 @@ func (e *Entry) dropKey() Key {
 	return key
 }
 
+// dropSum tells a retry from another event. It omits the id, which an entry can lose when its owner withdraws it.
+func (e *Entry) dropSum() uint64 { return sum("", e.Body) }
+
 // dropIfOutdated drops a new entry of a publisher if it is outdated, and returns the answer.
 func (r *Relay) dropIfOutdated(t *topic, v *versionRule, e *Entry) (Result, bool) {
 	if e.Feed.Name != "" || t.hasEnded() || !r.screen(t, v, e.Body) {
 		return Result{}, false
 	}
-	r.rememberDrop(t, e.dropKey(), sum(e.ID, e.Body))
+	r.rememberDrop(t, e.dropKey(), e.dropSum())
 	res := t.target().dropResult(e)
 	res.dropped = 1
 	return res, true
@@ -45,7 +66,7 @@ func (l *Log) findDropped(e *Entry) (Result, bool) {
 	switch {
 	case x == nil:
 		return Result{}, false
-	case x.Value != sum(e.ID, e.Body):
+	case x.Value != e.dropSum():
 		return Result{Outcome: Conflict}, true
 	}
 	return l.dropResult(e), true
@@ -58,8 +79,10 @@ func (l *Log) dropResult(e *Entry) Result {
 
 // rememberDrop notes a drop at the owner. The next Append takes it to the standby.
 func (r *Relay) rememberDrop(t *topic, key Key, digest uint64) {
-	t.target().addDrops(Record{Key: key, Value: digest, Time: uint32(r.clock.Unix()), Kind: Single})
-	t.own.derivations().unsentDrops++
+	l := t.target()
+	if r.addDrop(l, Record{Key: key, At: l.position(l.head()), Value: digest, Time: uint32(r.clock.Unix()), Kind: Single}) {
+		t.own.derivations().unsentDrops++
+	}
 }
 
 // takeDrops returns the drops for the next Append: those since the last one, or all for a new standby.
@@ -85,26 +108,25 @@ func (l *Log) drops() *records {
 	return l.rare.drops
 }
 
+// findDrop ignores a drop if the log no longer has its head of that time: the newer event may have been withdrawn.
 func (l *Log) findDrop(key Key) *Record {
 	for x := range l.drops().matches(&key, 0) {
-		return x
+		if l.has(x.At) {
+			return x
+		}
 	}
 	return nil
 }
 
-func (l *Log) addDrops(drops ...Record) {
-	for _, x := range drops {
-		if l.findDrop(x.Key) != nil {
-			continue
-		}
-		if l.rare == nil {
-			l.rare = &rarities{}
-		}
-		if l.rare.drops.len() == mostDrops {
-			l.rare.drops = l.rare.drops.pop()
-		}
-		l.rare.drops = l.rare.drops.push(x)
+func (r *Relay) addDrop(l *Log, x Record) (isAdded bool) {
+	if l.findDrop(x.Key) != nil || !r.dropBudget.take(r.now, r.cfg.KeyAge) {
+		return false
 	}
+	if l.rare == nil {
+		l.rare = &rarities{}
+	}
+	l.rare.drops = l.rare.drops.push(x)
+	return true
 }
 
 // expireDrops forgets old drops, and sets the timer for the next.

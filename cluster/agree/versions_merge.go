@@ -1,5 +1,7 @@
 package agree
 
+import "freshet/ringbuf"
+
 // Between branches, the higher version wins, however long the partition has lasted. That holds only for
 // publishers' events. Late events with lower versions are still appended, and then the winner is restated.
 
@@ -9,10 +11,24 @@ func (m *valueMerge) compareVersions(a, b *version) int {
 		return 0
 	}
 	order, ok := m.versions.compare(a.body, b.body)
+	if apart := a.Commit - b.Commit; max(apart, -apart) >= m.versions.VersionFor.Milliseconds() {
+		// A removal no longer beats its own value: the key may have returned unchanged.
+		order, ok = m.versions.Version.Compare(ringbuf.DataOf(a.body), ringbuf.DataOf(b.body))
+	}
 	if !ok {
 		return 0
 	}
 	return order
+}
+
+// challenger returns the last change of a key that the offer has had so far, and takes back what earlier ones have
+// won. Versions can fall within a branch, so an earlier change may have beaten a value that the last one does not.
+func (m *valueMerge) challenger(c *contest, v *version) *version {
+	if c.offered == nil || m.supersedes(v, c.offered) {
+		c.offered = v
+	}
+	c.winner = c.held
+	return c.offered
 }
 
 // ranksByVersion reports whether Rule.Version applies to an entry of any branch.

@@ -3,6 +3,7 @@ package agree
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"freshet/ringbuf"
 )
@@ -13,7 +14,8 @@ import (
 // screenSnapshot returns the snapshot's values that count, and the topic's values that stay despite it. It deletes
 // the latter from held, so that they are neither changed nor removed.
 func (r *Relay) screenSnapshot(t *topic, v *versionRule, listed []Entry, held map[string]Entry) (values, kept []Entry) {
-	lacked := maps.Clone(held)
+	lacked := t.displacedSince(r.clock.Add(-v.VersionFor))
+	maps.Copy(lacked, held)
 	for e := range newestByKey(listed) {
 		key, removes := ringbuf.KeyOf(e.Body)
 		_, isHeld := held[string(key)]
@@ -41,6 +43,19 @@ func (r *Relay) screenSnapshot(t *topic, v *versionRule, listed []Entry, held ma
 		delete(held, stateKey(e))
 	}
 	return values, kept
+}
+
+// displacedSince returns the recent values that the state may have lost to a limit, as far as the log has them.
+// Viewers still hold those, and a repair would take them away.
+func (t *topic) displacedSince(since time.Time) map[string]Entry {
+	l, values := t.target(), map[string]Entry{}
+	for _, e := range l.after(l.before(since), l.lostBefore()) {
+		key, _ := ringbuf.KeyOf(e.Body)
+		if newest, _ := t.newestOf(key); ringbuf.HeaderOf(newest.Body).Op == ringbuf.OpSet {
+			values[string(key)] = newest
+		}
+	}
+	return values
 }
 
 // restatementsOf returns new events with the same values, without their ids and marks.

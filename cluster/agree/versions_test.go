@@ -166,16 +166,51 @@ func TestDropIsRememberedForRetries(t *testing.T) {
 
 func TestDropsAreBounded(t *testing.T) {
 	rule := byVersion
-	rule.Events = 4096
+	rule.Events, rule.VersionFor = 4096, time.Hour
 	s := newScenario(t, "ab", rule)
 	s.publish("a", "k=5")
-	for i := range 17 {
+	for i := range mostDrops/1000 + 1 {
 		s.stream("a", fmt.Sprint(i), strings.Repeat("k=1 ", 1000))
 	}
 	for _, name := range s.names {
 		if got := s.log(name).drops().len(); got != mostDrops {
 			t.Errorf("%s remembers %d drops, want %d", name, got, mostDrops)
 		}
+	}
+	s.pass(3 * time.Minute)
+	s.publish("a", "k=1")
+	s.snapshot("a", "unchanged", "k=5")
+	if got := s.log("a").drops().len(); got != 1 {
+		t.Errorf("later, a drop and an unchanged snapshot leave %d records, want 1", got)
+	}
+}
+
+func TestDropEndsWithItsWithdrawnCause(t *testing.T) {
+	s := newScenario(t, "abc", byVersion)
+	s.publish("c", "k=1")
+	s.side["a"] = "" // nothing that a sends arrives
+	s.connect("bc")
+	s.offerSnapshot("a", "", "k=5")
+	s.pass(100 * time.Millisecond)
+	s.stream("a", "key", "k=4")
+	s.pass(8 * time.Second)
+	s.split("abc")
+	s.pass(20 * time.Second)
+	if s.relays["a"].topics[s.topic].role != owner || s.log("a").drops().len() != 1 {
+		t.Fatal("a should own the topic again, with the record of a drop")
+	}
+	s.wantState("k=1")
+	s.stream("a", "key", "k=4")
+	s.wantState("k=4")
+}
+
+// An owner that steps down publishes its uncommitted entries again, without the ids that viewers would not get.
+func TestRetryOfADropThatLostItsID(t *testing.T) {
+	s := newScenario(t, "a", byVersion)
+	s.publish("a", "k=5")
+	s.stream("a", "key", "k=4")
+	if res := s.stream("a", "key", "k=4#id"); res.Outcome != Duplicate {
+		t.Errorf("got %+v", res)
 	}
 }
 
@@ -246,11 +281,13 @@ func TestSnapshotsDoNotRenewKeptKeys(t *testing.T) {
 }
 
 func TestRepairRestatesKeptKeys(t *testing.T) {
-	s := newScenario(t, "ab", byVersion)
-	s.publish("b", "a=5 b=5 c=5 d=5 e=5 -d=6 -e=6")
-	s.wantState("PARTIAL b=5 c=5")
-	s.want("repair", s.snapshot("b", "", "a=1 b=1 d=1 f=1"), "GAP RESET a=5 b=5 c=5 f=1")
-	s.wantState("a=5 b=5 c=5 f=1")
+	for _, items := range []string{"a=1 b=1 d=1 f=1", "f=1"} {
+		s := newScenario(t, "ab", byVersion)
+		s.publish("b", "a=5 b=5 c=5 d=5 e=5 -d=6 -e=6")
+		s.wantState("PARTIAL b=5 c=5")
+		s.want(items, s.snapshot("b", "", items), "GAP RESET a=5 b=5 c=5 f=1")
+		s.wantState("a=5 b=5 c=5 f=1")
+	}
 }
 
 func TestKeptKeysCannotHoldAStatePartial(t *testing.T) {
@@ -267,7 +304,8 @@ func TestHigherVersionWinsAMerge(t *testing.T) {
 		{"value", "k=3", "k=2", "k=3", "k=2"},
 		{"removal", "-k=3", "k=2", "", "k=2"},
 		{"lower removal", "k=3", "-k=2", "k=3", ""},
-		{"removal beats its value", "-k=2", "k=2", "", "k=2"},
+		{"returns unchanged", "-k=2", "k=2", "k=2", "k=2"},
+		{"lower again on one side", "k=900 k=x k=2", "k=3", "k=3", "k=3"},
 		{"equal", "k=2a", "k=2b", "k=2b", "k=2b"},
 		{"no version", "k=3", "k=x", "k=x", "k=x"},
 		{"evicted", "k=3" + evictVersions, "k=2" + evictVersions, "k=3", "k=2"},
@@ -288,6 +326,18 @@ func TestHigherVersionWinsAMerge(t *testing.T) {
 				s.wantState(want)
 			})
 		}
+	}
+}
+
+func TestRemovalBeatsItsValueInAMerge(t *testing.T) {
+	for _, order := range []string{"ab", "ba"} {
+		s, x, y := newScenario(t, "ab", byVersion), order[:1], order[1:]
+		s.publish(x, "k=1")
+		s.split(x, y)
+		s.publish(x, "-k=2")
+		s.publish(y, "k=2")
+		s.split("ab")
+		s.wantState("")
 	}
 }
 
