@@ -167,3 +167,34 @@ func TestKnownFaultRestatementDiesWithTheOwner(t *testing.T) {
 	s.want("its events after the owner's death", s.resume("c", place), "")
 	s.want("the events at c", s.tailOf("c", 0), "first k=old k=new#1")
 }
+
+// "Events that come twice, or not at all": "Restated value", after a pause.
+func TestKnownFaultWokenOwnerCausesARestatement(t *testing.T) {
+	s := newScenario(t, "abcd", roomyRing)
+	s.publish("d", "first")
+	s.side["a"] = "" // a is paused
+	s.connect("bcd")
+	s.names = []string{"b", "c", "d"}
+	s.pass(3 * time.Second)
+	s.publish("d", "k=1 k=2")
+
+	// a wakes, and d follows it before it has heard of the new owner. So d offers it the newer events.
+	s.names = []string{"a", "b", "c", "d"}
+	s.relays["a"].LinkDown(s.now, "b")
+	s.side["a"] = "acd"
+	s.loses = func(m Message) bool {
+		switch m.(type) {
+		case Enlist, Refuse:
+			return true
+		}
+		return false
+	}
+	s.connect("abcd")
+	parent := s.relays["d"].topics[s.topic].up.parent
+	s.relays["d"].topics[s.topic].unlearnOwner("b")
+	s.transmit(parent, "d", Reset{Topic: Topic(s.topic)})
+	s.pass(500 * time.Millisecond)
+	s.loses = nil
+	s.pass(10 * time.Second)
+	s.want("the events", s.tailOf("d", 0), "first k=1 k=2 k=2")
+}
