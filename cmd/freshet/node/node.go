@@ -62,12 +62,13 @@ func Open(c *config.Config, o Options) (*Node, error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(buildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n := &Node{metrics: registry, dev: c.Dev && !c.Mirror.On(), log: o.Log}
-	var errs [5]error
+	var errs [6]error
 	n.certificates, errs[0] = openCertificates(c.TLS, o.Log)
 	n.feeds, errs[1] = feeds.Open(c, o.Log, registry)
 	n.member, errs[2] = newMembership(c, o.Log, registry, o.Network)
 	n.listeners, errs[3] = openListeners(c.Listen, o.old)
 	n.views, errs[4] = views.Open(c, o.Log)
+	errs[5] = checkVersions(c.Topics)
 	if n.old, n.listen = o.old, c.Listen; !c.Cluster.On() {
 		n.folder = c.History.Dir
 	}
@@ -136,7 +137,7 @@ func Check(c *config.Config) error {
 	_, clusterErr := newMembership(c, quiet, nil, nil)
 	_, accessErr := access.New(AccessConfig(c), access.Host{})
 	_, mirrorErr := readMirrorFiles(&c.Mirror)
-	return errors.Join(certErr, mirrorErr, feedsErr, viewsErr, clusterErr, accessErr, checkHistory(c.History))
+	return errors.Join(certErr, mirrorErr, feedsErr, viewsErr, checkVersions(c.Topics), clusterErr, accessErr, checkHistory(c.History))
 }
 
 // Run serves until ctx ends, and for drain_delay after that. Then it ends all streams, and returns nil.

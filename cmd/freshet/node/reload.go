@@ -65,6 +65,9 @@ func (r *reloader) reload() (done reloadReport, err error) {
 	if err != nil {
 		return done, err
 	}
+	if err := checkVersions(c.Topics); err != nil {
+		return done, err
+	}
 	if err := r.node.certificates.reload(c.TLS); err != nil {
 		return done, err
 	}

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"regexp"
 	"strings"
@@ -93,6 +95,28 @@ func TestTraceMentionsDrops(t *testing.T) {
 		n.testPublish(t, topic+"?key=k&remove=true", `{"v":5}`)
 		if _, _, got := n.testAdmin(t, "/trace?key=k&topic="+topic); strings.Contains(got, "lower version") != want {
 			t.Errorf("the trace of %s is %s", topic, got)
+		}
+	}
+}
+
+func TestVersionMistakes(t *testing.T) {
+	t.Parallel()
+	r := &reloader{node: startMember(t, "a", nil).Node, level: new(slog.LevelVar), current: config.Default()}
+	for version, want := range map[string]string{
+		"v":       `"v" is not one placeholder`,
+		"{a}-{b}": `"{a}-{b}" is not one placeholder`,
+		"{*}":     `"{*}" is not one placeholder`,
+		"{a[0]}":  `the path "a[0]" has '['`,
+	} {
+		c := memberConfig(t, "b")
+		c.Topics.Rules = &config.Rules{{Match: "t", Version: version}}
+		_, atStart := Open(c, Options{Log: slog.New(slog.DiscardHandler)})
+		r.layers.Environ = []string{fmt.Sprintf("FRESHET_TOPICS_RULES=[{match: t, version: %q}]", version)}
+		_, atReload := r.reload()
+		for when, err := range map[string]error{"check": Check(c), "start": atStart, "reload": atReload} {
+			if err == nil || !strings.Contains(err.Error(), "topics.rules[0].version: "+want) {
+				t.Errorf("%s: %v, want %s", when, err, want)
+			}
 		}
 	}
 }
