@@ -57,6 +57,20 @@ func TestSnapshotIsRepeatedSafely(t *testing.T) {
 	s.wantState("b=2 c=1 d=1")
 }
 
+func TestUnchangedSnapshotIsRepeatedSafely(t *testing.T) {
+	for state, items := range map[string]string{"a=1": "a=1", "": "any="} {
+		s := newScenario(t, "ab", fewKeys)
+		s.relays["b"].Open(s.now, s.topic, false)
+		s.publish("b", state)
+		s.want("first", s.snapshot("b", "key", items), "")
+		s.publish("a", "a=2 b=1")
+		s.want("a late attempt", s.snapshot("b", "key", items), "")
+		s.split("a", "b")
+		s.want("after a failover", s.snapshot("b", "key", items), "")
+		s.wantState("a=2 b=1")
+	}
+}
+
 func TestConcurrentSnapshotsDoNotMix(t *testing.T) {
 	s := newScenario(t, "ab", fewKeys)
 	s.publish("b", "a=1")

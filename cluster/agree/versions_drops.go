@@ -11,6 +11,8 @@ import (
 // A retry must get the same answer, even if the key's protection has ended meanwhile. So the owner and its
 // standby remember drops for Config.KeyAge. They keep them apart from the records of the log's events, which
 // merges and the history read. The retry of a forgotten drop is judged anew.
+//
+// A snapshot that changed nothing leaves no event either. It is remembered as a drop, with or without the rule.
 
 const (
 	tagOutdated tag = 80 // Result.Outdated and Result.dropped
@@ -111,7 +113,7 @@ func (l *Log) drops() *records {
 // findDrop ignores a drop if the log no longer has its head of that time: the newer event may have been withdrawn.
 func (l *Log) findDrop(key Key) *Record {
 	for x := range l.drops().matches(&key, 0) {
-		if l.has(x.At) {
+		if x.At.Seq == 0 || l.has(x.At) {
 			return x
 		}
 	}

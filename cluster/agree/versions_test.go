@@ -179,9 +179,9 @@ func TestDropsAreBounded(t *testing.T) {
 	}
 	s.pass(3 * time.Minute)
 	s.publish("a", "k=1")
-	s.snapshot("a", "unchanged", "k=5")
+	s.snapshot("a", "", "k=5")
 	if got := s.log("a").drops().len(); got != 1 {
-		t.Errorf("later, a drop and an unchanged snapshot leave %d records, want 1", got)
+		t.Errorf("later, a drop and a snapshot without a key leave %d records, want 1", got)
 	}
 }
 

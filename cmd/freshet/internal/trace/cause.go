@@ -122,7 +122,7 @@ func causeFrom(steps []Step, complete bool) Cause {
 	c := publisherCause(s)
 	blamesPublisher := c.Code == Publisher || c.Code == Removed
 	if blamesPublisher && s.VersionFor > 0 && s.Value != nil {
-		c = c.and("That leaves out events with a lower version, which are dropped for version_for (%v) after a key's last event.", s.VersionFor)
+		c = c.and("A publisher may also be sending lower versions, which are dropped for %v after a key's last event: see freshet_relay_outdated_events_total.", s.VersionFor)
 	}
 	if s.isFed && c.Code == Publisher {
 		return c.and("A feed has written to the topic, but no relay that responded has one for it now.")
