@@ -198,3 +198,31 @@ func TestKnownFaultWokenOwnerCausesARestatement(t *testing.T) {
 	s.pass(10 * time.Second)
 	s.want("the events", s.tailOf("d", 0), "first k=1 k=2 k=2")
 }
+
+// "Crashes and limits": "A region's first copy of a topic takes over a second".
+func TestKnownFaultSlowCopyBringsATopicIntoARegionTwice(t *testing.T) {
+	s := newScenario(t, "abcd", roomyRing)
+	s.setRegions("ab", "cd")
+	s.edges = "cd"
+	s.split("abcd")
+	s.publish("a", "k=1")
+
+	s.loses = func(m Message) bool {
+		_, isCopy := m.(Begin)
+		return isCopy
+	}
+	s.relays["c"].Open(s.now, s.topic, false)
+	s.relays["d"].Open(s.now, s.topic, false)
+	s.pass(900 * time.Millisecond)
+	s.loses = nil
+	s.pass(500 * time.Millisecond)
+	followers := func() int { return len(s.relays["a"].topics[s.topic].children) }
+	if got := followers(); got != 2 {
+		t.Errorf("%d edges follow the owner, want both", got)
+	}
+	s.wantState("k=1")
+	s.pass(time.Minute)
+	if got := followers(); got != 1 {
+		t.Errorf("later, %d edges follow the owner, want one", got)
+	}
+}
