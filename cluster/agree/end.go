@@ -94,6 +94,9 @@ func (r *Relay) setEnded(t *topic, at Ending) {
 	}
 	l.evict(ringbuf.Everything)
 	l.runs, l.past, l.items, l.keys = nil, nil, nil, 0
+	if l.rare != nil {
+		l.rare.drops = nil
+	}
 	if t.unmerged = nil; l == t.log {
 		r.decide(Trimmed{t.name})
 	}

@@ -153,6 +153,19 @@ func (r *records) pop() *records {
 	return r
 }
 
+// compacted returns the list, or a copy with other numbers if most of its memory is that of popped records.
+// Otherwise a short list that never runs empty would take whole chunks.
+func (r *records) compacted() *records {
+	if r == nil || int(r.oldest-r.first) < r.len() {
+		return r
+	}
+	var live *records
+	for x := range r.all() {
+		live = live.push(*x)
+	}
+	return live
+}
+
 // cut removes the records of events after seq from a list that is in the order of the log, and returns the list.
 func (r *records) cut(seq uint64) *records {
 	if r == nil || r.newest().last() <= seq {

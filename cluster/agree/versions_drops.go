@@ -19,8 +19,9 @@ const (
 	tagDrops    tag = 81 // Append.drops
 )
 
-// mostDrops is how many drops of all topics a relay remembers in each Config.KeyAge. It thus holds at most twice as
-// many, about 11 MB. They do not count towards the memory limit, where they would displace keys.
+// mostDrops is how many dropped events of all topics a relay remembers in each Config.KeyAge, and how many unchanged
+// snapshots. It thus holds at most twice as many. They do not count towards the memory limit, where they would
+// displace keys.
 const mostDrops = 100_000
 
 // A dropBudget counts towards mostDrops.
@@ -56,7 +57,7 @@ func (r *Relay) dropIfOutdated(t *topic, v *versionRule, e *Entry) (Result, bool
 	if e.Feed.Name != "" || t.hasEnded() || !r.screen(t, v, e.Body) {
 		return Result{}, false
 	}
-	r.rememberDrop(t, e.dropKey(), e.dropSum())
+	r.rememberDrop(t, Record{Key: e.dropKey(), Value: e.dropSum(), Count: 1})
 	res := t.target().dropResult(e)
 	res.dropped = 1
 	return res, true
@@ -79,10 +80,12 @@ func (l *Log) dropResult(e *Entry) Result {
 	return Result{Outcome: Duplicate, Position: l.position(l.head()), Count: e.Number, Outdated: true}
 }
 
-// rememberDrop notes a drop at the owner. The next Append takes it to the standby.
-func (r *Relay) rememberDrop(t *topic, key Key, digest uint64) {
+// rememberDrop notes a drop at the owner. The next Append takes it to the standby. x needs Key and Value,
+// and the Count 1 unless it is of a snapshot.
+func (r *Relay) rememberDrop(t *topic, x Record) {
 	l := t.target()
-	if r.addDrop(l, Record{Key: key, At: l.position(l.head()), Value: digest, Time: uint32(r.clock.Unix()), Kind: Single}) {
+	x.Kind, x.At, x.Time = Single, l.position(l.head()), uint32(r.clock.Unix())
+	if r.addDrop(l, x) {
 		t.own.derivations().unsentDrops++
 	}
 }
@@ -121,7 +124,11 @@ func (l *Log) findDrop(key Key) *Record {
 }
 
 func (r *Relay) addDrop(l *Log, x Record) (isAdded bool) {
-	if l.findDrop(x.Key) != nil || !r.dropBudget.take(r.now, r.cfg.KeyAge) {
+	budget := &r.droppedEvents
+	if x.Count == 0 {
+		budget = &r.unchangedSnapshots
+	}
+	if l.findDrop(x.Key) != nil || !budget.take(r.now, r.cfg.KeyAge) {
 		return false
 	}
 	if l.rare == nil {
@@ -141,6 +148,6 @@ func (r *Relay) expireDrops(t *topic) {
 			r.in(t, r.cfg.KeyAge-age)
 			return
 		}
-		l.rare.drops = drops.pop()
+		l.rare.drops = drops.pop().compacted()
 	}
 }

@@ -14,11 +14,15 @@ import (
 // screenSnapshot returns the snapshot's values that count, and the topic's values that stay despite it. It deletes
 // the latter from held, so that they are neither changed nor removed.
 func (r *Relay) screenSnapshot(t *topic, v *versionRule, listed []Entry, held map[string]Entry) (values, kept []Entry) {
-	lacked := t.displacedSince(r.clock.Add(-v.VersionFor))
+	maxAge := v.VersionFor
+	if v.KeyTTL > 0 { // a displaced value gets no expiry
+		maxAge = min(maxAge, v.KeyTTL)
+	}
+	lacked := t.displacedSince(r.clock.Add(-maxAge))
 	maps.Copy(lacked, held)
 	for e := range newestByKey(listed) {
 		key, removes := ringbuf.KeyOf(e.Body)
-		_, isHeld := held[string(key)]
+		_, isHeld := lacked[string(key)]
 		delete(lacked, string(key))
 		switch {
 		case removes && !v.hasVersion(e.Body): // it may only be there to name the topic
@@ -49,7 +53,8 @@ func (r *Relay) screenSnapshot(t *topic, v *versionRule, listed []Entry, held ma
 // Viewers still hold those, and a repair would take them away.
 func (t *topic) displacedSince(since time.Time) map[string]Entry {
 	l, values := t.target(), map[string]Entry{}
-	for _, e := range l.after(l.before(since), l.lostBefore()) {
+	from := max(l.before(since), l.newestReset()) // an earlier repair has settled what came before it
+	for _, e := range l.after(from, l.lostBefore()) {
 		key, _ := ringbuf.KeyOf(e.Body)
 		if newest, _ := t.newestOf(key); ringbuf.HeaderOf(newest.Body).Op == ringbuf.OpSet {
 			values[string(key)] = newest

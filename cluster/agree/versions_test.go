@@ -290,6 +290,41 @@ func TestRepairRestatesKeptKeys(t *testing.T) {
 	}
 }
 
+func TestRepairBringsNoDisplacedKeyBack(t *testing.T) {
+	s := newScenario(t, "a", withTTL(5*time.Second))
+	s.publish("a", "a=5 b=5 c=5 d=5 e=5")
+	s.pass(6 * time.Second)
+	s.snapshot("a", "", "f=1")
+	s.wantState("f=1")
+
+	s = newScenario(t, "a", byVersion)
+	s.publish("a", "a=5 b=5 c=5 d=5 e=5 -d=6 -e=6")
+	s.snapshot("a", "", "-a=7 b=5 c=5")
+	s.publish("a", "a=6 d=7 e=7 f=7 -d=8 -e=8 -f=8")
+	s.snapshot("a", "", "b=5 c=5")
+	s.wantState("b=5 c=5")
+}
+
+func TestMemoryOfUnchangedSnapshots(t *testing.T) {
+	s := newScenario(t, "a", byVersion)
+	s.publish("a", "k=5")
+	for i := range 20 {
+		s.pass(time.Minute)
+		s.snapshot("a", fmt.Sprint(i), "k=5")
+	}
+	if drops := s.log("a").drops(); cap(drops.chunks[0]) > 4*drops.len() {
+		t.Errorf("%d records take the room of %d", drops.len(), cap(drops.chunks[0]))
+	}
+	if left := s.relays["a"].droppedEvents; left != (dropBudget{}) {
+		t.Errorf("the snapshots have used the budget of events: %+v", left)
+	}
+	s.commit("a", Entry{Kind: Erase})
+	s.snapshot("a", "19", "k=5")
+	if s.answer.Outcome != Ended {
+		t.Errorf("a retry after the erasure got %+v", s.answer)
+	}
+}
+
 func TestKeptKeysCannotHoldAStatePartial(t *testing.T) {
 	s := newScenario(t, "a", byVersion)
 	s.publish("a", "a=5 b=5 c=5 d=5 e=5")
