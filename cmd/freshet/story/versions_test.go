@@ -12,6 +12,9 @@ func startVersioned(t *testing.T) *program {
 }
 
 func TestNodePublisherReportsDrops(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs another program")
+	}
 	t.Parallel()
 	cmd := publisherCommand(t, "node", "testdata/publisher/outdated.mjs")
 	cmd.Env = append(cmd.Env, "FRESHET_URL="+startVersioned(t).URL("plain"))
