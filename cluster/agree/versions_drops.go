@@ -19,9 +19,9 @@ const (
 	tagDrops    tag = 81 // Append.drops
 )
 
-// mostDrops is how many dropped events of all topics a relay remembers in each Config.KeyAge, and how many unchanged
-// snapshots. It thus holds at most twice as many. They do not count towards the memory limit, where they would
-// displace keys.
+// mostDrops is how many dropped events a relay records in each period of Config.KeyAge, over all topics.
+// Unchanged snapshots have a second budget of that size. The records of two periods can be in memory at once.
+// They do not count towards the memory limit, where they would displace keys.
 const mostDrops = 100_000
 
 // A dropBudget counts towards mostDrops.
@@ -80,8 +80,8 @@ func (l *Log) dropResult(e *Entry) Result {
 	return Result{Outcome: Duplicate, Position: l.position(l.head()), Count: e.Number, Outdated: true}
 }
 
-// rememberDrop notes a drop at the owner. The next Append takes it to the standby. x needs Key and Value,
-// and the Count 1 unless it is of a snapshot.
+// rememberDrop notes a drop at the owner. The next Append takes it to the standby. The caller sets Key, Value
+// and Count, which is 1 for an event and 0 for a snapshot.
 func (r *Relay) rememberDrop(t *topic, x Record) {
 	l := t.target()
 	x.Kind, x.At, x.Time = Single, l.position(l.head()), uint32(r.clock.Unix())
@@ -113,7 +113,8 @@ func (l *Log) drops() *records {
 	return l.rare.drops
 }
 
-// findDrop ignores a drop if the log no longer has its head of that time: the newer event may have been withdrawn.
+// findDrop returns the record of a drop, or nil. Record.At is the log's head at the time of the drop. If the log
+// has lost that position, the event that caused the drop may have been withdrawn, so the record is ignored.
 func (l *Log) findDrop(key Key) *Record {
 	for x := range l.drops().matches(&key, 0) {
 		if x.At.Seq == 0 || l.has(x.At) {

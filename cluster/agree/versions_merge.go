@@ -21,8 +21,8 @@ func (m *valueMerge) compareVersions(a, b *version) int {
 	return order
 }
 
-// challenger returns the last change of a key that the offer has had so far, and takes back what earlier ones have
-// won. Versions can fall within a branch, so an earlier change may have beaten a value that the last one does not.
+// challenger returns the offer's latest change of a key so far, and resets the winner to this log's own event.
+// Versions can fall within a branch, so an earlier change may have beaten a value that the last one does not.
 func (m *valueMerge) challenger(c *contest, v *version) *version {
 	if c.offered == nil || m.supersedes(v, c.offered) {
 		c.offered = v
