@@ -269,6 +269,7 @@ func TestTraceThroughPrograms(t *testing.T) {
 		{match: matches/*, topic: today, transform: '{key: $topic, data: .score}'},
 		{match: raw, topic: keyed, transform: 'select(.price) | {key: .s, data: (.price + 0)}'},
 		{match: ticks, prefix: each/, transform: 'select(.halted | not) | {topic: "each/\($key)", key: "last", data: .p}'},
+		{match: patches, topic: late, delay: 1s, transform: 'if .bad then error("bad") else {key: $key, data: ., merge: true} end'},
 		{match: patches, topic: whole, transform: 'if .bad then error("bad") else {key: $key, data: ., merge: true} end'}]`)...)
 	for _, event := range [][2]string{
 		{"matches/1", `{"score":"1:0"}`}, {"matches/2", `{"score":"2:0"}`},
@@ -288,6 +289,7 @@ func TestTraceThroughPrograms(t *testing.T) {
 		{"small", "a", "(evicted)"},
 		{"small", "b", "marks partial, lost keys"},
 		{"whole", "k", "(withheld): The view patches -> whole withholds"},
+		{"late", "k", "(withheld): The view patches -> late withholds"}, // its value is committed after the last patch
 	} {
 		eventually(t, c.want, func() (string, bool) {
 			out, _ := runTrace(t, relay.URL("admin"), traceToken, c.topic, c.key)

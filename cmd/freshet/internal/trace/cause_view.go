@@ -1,6 +1,11 @@
 package trace
 
-import "strings"
+import (
+	"bytes"
+	"strings"
+
+	"freshet/origin/mergepatch"
+)
 
 // viewCause explains a view's output, or else its source. further has the steps from the source on.
 func viewCause(s *Step, further []Step, complete bool) Cause {
@@ -63,7 +68,19 @@ func (s *Step) lacksInput() bool {
 	case s.Value == nil:
 		return !in.IsRemoval
 	}
-	return in.Time.After(s.Value.Time)
+	return in.Time.After(s.Value.Time) || s.lacksPatch()
+}
+
+// lacksPatch reports whether the input's patch would change an outdated value. Commit times cannot
+// tell: a view with a delay or a backlog commits an older value after the patch has reached its source.
+func (s *Step) lacksPatch() bool {
+	if !s.has(MarkGap) || s.View.Patch == "" || s.Value.IsCut {
+		return false
+	}
+	value := []byte(s.Value.Data)
+	patched := mergepatch.Apply(value, []byte(s.View.Patch))
+	unpatched := mergepatch.Apply(value, []byte("{}")) // with the same spacing
+	return !bytes.Equal(patched, unpatched)
 }
 
 // viewFault explains why a view has not passed on what its source has.

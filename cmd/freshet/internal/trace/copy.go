@@ -147,3 +147,11 @@ func ValueOf(e *ringbuf.Event) *Value {
 		Age:       Since(e.Commit),
 	}
 }
+
+// PatchOf returns a patch for View.Patch, or "" if it is too long.
+func PatchOf(data []byte) string {
+	if len(data) > maxValueBytes {
+		return ""
+	}
+	return string(data)
+}

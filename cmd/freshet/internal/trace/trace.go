@@ -164,6 +164,8 @@ type View struct {
 	Input   *Value   `json:"input,omitempty"` // the source's newest event that yields the key
 	IsPatch bool     `json:"patch,omitempty"` // it yields a patch that needs a reliable base
 	Miss    *Message `json:"miss,omitempty"`  // a newer event about the key that yields nothing for it
+
+	Patch string `json:"patch_data,omitempty"` // with IsPatch; see PatchOf
 }
 
 // A Feed is a feed that may write to the topic.

@@ -254,7 +254,11 @@ func (s *search) try(source string, e *ringbuf.Event) (*trace.View, *trace.Messa
 		hasKey := s.query.Key == "" || item.Event.Key == s.query.Key
 		if item.Kind == origin.OutputItem && item.Event.Topic == s.query.Topic && hasKey {
 			key := string(ringbuf.HeaderOf(e.Body).Key)
-			return &trace.View{Source: source, SourceKey: key, Input: trace.ValueOf(e), IsPatch: isPatch(item) && !item.Always}, nil
+			found := &trace.View{Source: source, SourceKey: key, Input: trace.ValueOf(e)}
+			if isPatch(item) && !item.Always {
+				found.IsPatch, found.Patch = true, trace.PatchOf(item.Event.Data)
+			}
+			return found, nil
 		}
 	}
 	miss := &trace.Message{
