@@ -240,7 +240,7 @@ groups:
           runbook: runbook.md#freshetaddressoverquota
 
       - alert: FreshetCertificateExpires
-        expr: freshet_certificate_expires_timestamp_seconds - time() < 7 * 86400
+        expr: freshet_certificate_expires_timestamp_seconds - time() < 7 * 86400 unless freshet_certificate_expiring == 0
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -52,7 +52,8 @@ tls:
                               # names. It is cached in ~/.config/freshet/self-signed.pem
   certificates: []            # more certificates, selected by SNI and reloaded like cert. Example:
                               # [{cert: b.pem, key: b.key}]
-  acme:                       # automatic certificates, for a single relay or a mirror
+  acme:                       # automatic certificates. In a cluster, give each relay the same
+                              # settings, and set cluster.key or cluster.tls
     domains: []               # port 443 of each must reach listen.public. Setting this accepts the CA's
                               # terms of service; []: off
     dir: ""                   # a persistent directory for the account key and the certificates; required

@@ -61,8 +61,10 @@ func (l *loader) checkACME() {
 		}
 		a.Domains[i] = name
 	}
-	if l.config.Cluster.On() {
-		l.complain("tls.acme.domains", "is for a single relay or a mirror: in a cluster the CA's challenge may reach another relay; use tls.cert and tls.key")
+	cluster := l.config.Cluster
+	isAuthenticated := len(cluster.Key) > 0 || cluster.TLS.Cert != ""
+	if cluster.On() && !isAuthenticated {
+		l.complain("tls.acme.domains", "needs cluster.key or cluster.tls in a cluster, since the relays share the certificate's private key")
 	}
 	if a.Dir == "" {
 		l.complain("tls.acme.domains", "needs tls.acme.dir, a persistent folder for the account key and the certificates")

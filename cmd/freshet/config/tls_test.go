@@ -16,7 +16,7 @@ func TestCertificateAndAdminSettings(t *testing.T) {
 		"tls: {acme: {domains: ['*.a.test'], dir: d}}":                 "tls.acme.domains[0]",
 		"tls: {acme: {domains: [127.0.0.1], dir: d}}":                  "tls.acme.domains[0]",
 		"tls: {acme: {domains: [a.test], dir: d, url: staging}}":       "tls.acme.url",
-		"tls: {acme: {domains: [a.test], dir: d}}\ncluster: {name: a}": "single relay",
+		"tls: {acme: {domains: [a.test], dir: d}}\ncluster: {name: a}": "needs cluster.key or cluster.tls",
 		"listen: {admin_token: short}":                                 "fewer than 16",
 		"listen: {admin_token: a token with some spaces}":              "printable ASCII",
 		"listen: {admin_token: '${EMPTY}'}":                            "EMPTY is empty",

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -56,19 +57,21 @@ func checkCertificates(c config.TLS) error {
 // openTLS returns the TLS configuration of the public listener; nil = it has none.
 func (n *Node) openTLS() (*tls.Config, error) {
 	s := n.certificates
+	if s != nil || n.member.TLS.Cert != "" {
+		n.background = append(n.background, n.watchExpiry)
+	}
 	if s == nil {
 		return nil, nil
 	}
-	if s.acme != nil && n.listeners.public != nil {
-		if err := s.acme.PrepareDir(); err != nil {
+	if s.acme != nil {
+		if err := n.openACME(s.acme); err != nil {
 			return nil, err
 		}
-		n.background = append(n.background, s.acme.Run)
 	}
 	for _, c := range s.local {
 		n.background = append(n.background, c.watch)
 	}
-	n.metrics.MustRegister(s.expiry(), s.lastReload())
+	n.metrics.MustRegister(s.expiry(), s.expiring(), s.lastReload())
 	secure := s.config()
 	n.shareTicketKeys(secure)
 	return secure, nil
@@ -86,8 +89,12 @@ func (s *certificateSet) config() *tls.Config {
 // the client supports, else the first of all.
 func (s *certificateSet) choose(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if s.acme != nil {
-		if pair, err := s.acme.Certificate(hello); pair != nil || err != nil {
-			return pair, err
+		pair, err := s.acme.Certificate(hello)
+		if err != nil {
+			return nil, err
+		}
+		if pair != nil {
+			return s.replaceIfExpired(pair, hello), nil
 		}
 	}
 	pairs := slices.DeleteFunc(s.pairs(), func(pair *tls.Certificate) bool { return pair == nil })
@@ -98,13 +105,34 @@ func (s *certificateSet) choose(hello *tls.ClientHelloInfo) (*tls.Certificate, e
 	return pairs[max(i, 0)], nil
 }
 
+// replaceIfExpired returns a valid certificate from the files in place of an expired one, if there is any.
+func (s *certificateSet) replaceIfExpired(pair *tls.Certificate, hello *tls.ClientHelloInfo) *tls.Certificate {
+	if !hasExpired(pair) {
+		return pair
+	}
+	for _, c := range s.local {
+		other := c.pair()
+		if !hasExpired(other) && hello.SupportsCertificate(other) == nil {
+			return other
+		}
+	}
+	return pair
+}
+
+// hasExpired is false for the response to a challenge, which has no Leaf.
+func hasExpired(pair *tls.Certificate) bool {
+	return pair.Leaf != nil && time.Now().After(pair.Leaf.NotAfter)
+}
+
 // pairs returns the current certificates, with nil for each that ACME has yet to obtain.
 func (s *certificateSet) pairs() (all []*tls.Certificate) {
 	for _, c := range s.local {
 		all = append(all, c.pair())
 	}
 	if s.acme != nil {
-		all = append(all, s.acme.Certificates()...)
+		for _, pair := range s.acme.Certificates {
+			all = append(all, pair)
+		}
 	}
 	return all
 }

@@ -22,7 +22,7 @@ type Front struct {
 // OpenFront opens the public and the plain listener of c, and the socket for HTTP/3.
 func OpenFront(c *config.Config, log *slog.Logger) (*Front, error) {
 	if len(c.TLS.ACME.Domains) > 0 {
-		return nil, errors.New("tls.acme is for a single relay or a mirror; use tls.cert and tls.key")
+		return nil, errors.New("tls.acme is for relays and mirrors, not for the demo's load balancer; use tls.cert and tls.key")
 	}
 	cert, err := openCertificates(c.TLS, log)
 	if err != nil {

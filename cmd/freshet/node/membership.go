@@ -144,3 +144,6 @@ func (m *membership) unknownTopic(topic string) string {
 	}
 	return "nobody owns the topic " + topic + ": no event was published to it, or it was idle for so long that it is forgotten"
 }
+
+// isAuthenticated reports whether the connections between relays may carry secrets.
+func (m *membership) isAuthenticated() bool { return len(m.Keys) > 0 || m.TLS.Cert != "" }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"freshet/cluster"
+	"freshet/cmd/freshet/internal/acme"
 	"freshet/cmd/freshet/internal/catalog"
 	"freshet/cmd/freshet/internal/tickets"
 	"freshet/cmd/freshet/internal/trace"
@@ -17,6 +18,7 @@ const (
 	subscribersQuestion cluster.Question[string, int]                              = "subscribers" // of a topic
 	settingsQuestion    cluster.Question[struct{}, settingSums]                    = "settings"
 	ticketKeysQuestion  cluster.Question[struct{}, []tickets.Key]                  = "ticket-keys"
+	certificateQuestion cluster.Question[acme.Status, *acme.Answer]                = "certificate"
 	topicListQuestion   cluster.Question[catalog.Query, []catalog.Topic]           = "topic-list"
 	traceQuestion       cluster.Question[trace.Query, trace.Findings]              = "trace"
 	audienceQuestion    cluster.Question[string, audience.Answer]                  = "audience" // after Answer.Next

@@ -15,7 +15,7 @@ const ticketKeyPeers = 3 // asked in each exchange
 // shareTicketKeys lets TLS sessions resume at every relay of the cluster. Keys travel only over
 // authenticated links; without those, crypto/tls rotates keys for this process alone.
 func (n *Node) shareTicketKeys(secure *tls.Config) {
-	if m := n.member; m.Alone || len(m.Keys) == 0 && m.TLS.Cert == "" {
+	if n.member.Alone || !n.member.isAuthenticated() {
 		return
 	}
 	n.tickets = tickets.Install(secure)

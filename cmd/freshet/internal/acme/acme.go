@@ -1,27 +1,40 @@
-// Package acme obtains and renews certificates with the TLS-ALPN-01 challenge (RFC 8555, RFC 8737).
+// Package acme obtains and renews certificates with the TLS-ALPN-01 challenge (RFC 8555, RFC 8737),
+// for a single relay or for all members of a cluster.
 //
-// Only Run places orders. Handshakes read its results, so clients can neither trigger an order nor
-// use up the CA's rate limits. Only in the first two seconds after the start does a handshake wait for an order.
+// Run has up to three goroutines for each domain, which share its state:
+//
+//	maintain  decides when to order, and orders     domain_order.go, attempts.go, authority.go
+//	follow    exchanges the state with other relays domain_peers.go
+//	store     writes the state to the folder        folder.go
+//
+// Handshakes only read that state. So clients cause neither an order nor a request between relays.
+//
+// # In a cluster
+//
+// There is no leader. Relays keep the most recently issued certificate, and the newest record of
+// attempts, which has the backoff and the response to the current challenge. A relay tells all
+// others when it changes either, so each can respond to the CA before the validation starts.
+//
+// When an order is due, the relays take turns by name, seconds apart, and each retry starts with the
+// next name. At its turn a relay checks that it reaches the CA, raises its claim, and then asks all
+// others. It orders only if none has a claim or a new certificate. Of two relays that reach each
+// other, at least one sees the other's claim. Each side of a partition may order.
+//
+// Each relay has an account of its own. A certificate's key travels only in answers, over the
+// cluster's authenticated connections.
 package acme
 
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
-	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/acme"
-	"golang.org/x/crypto/acme/autocert"
 
 	"freshet/cmd/freshet/config"
 )
@@ -29,86 +42,89 @@ import (
 // Protocol must be among the listener's ALPN protocols.
 const Protocol = acme.ALPNProto
 
-const (
-	pollInterval = time.Second     // autocert renews on its own, and does not say when
-	startupWait  = 2 * time.Second // after the start, in which handshakes wait for the first attempt
-
-	firstRetry, maxRetry = 2 * time.Minute, time.Hour // autocert repeats a failure for a minute
-	maxRetryAfter        = 24 * time.Hour             // of the wait that a CA can ask for
-)
+// startupWait is the time after the start in which handshakes wait for a missing certificate.
+const startupWait = 2 * time.Second
 
 // A Client has one certificate for each configured domain.
 type Client struct {
-	issuer    autocert.Manager
-	transport *http.Transport
-	dir       string
-	domains   []*domain
-	log       *slog.Logger
-}
+	// Cluster is nil for a single relay or a mirror. Set it before Run.
+	Cluster Cluster
 
-type domain struct {
-	name      string
-	current   atomic.Pointer[tls.Certificate] // nil = none yet
-	attempted chan struct{}                   // closed after the first attempt to load or order it, or startupWait
-	problem   atomic.Value                    // string: why the CA failed the current attempt
+	authority *authority
+	folder    folder
+	domains   []*domain
 }
 
 // New returns a Client. It writes no file and contacts nobody.
 func New(settings config.ACME, log *slog.Logger) (*Client, error) {
-	c := &Client{
-		transport: &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute},
-		// One folder for each CA, or a staging certificate would survive the switch to production.
-		dir: filepath.Join(settings.Dir, url.QueryEscape(strings.TrimPrefix(settings.URL, "https://"))),
-		log: log,
+	ca, err := newAuthority(settings)
+	if err != nil {
+		return nil, err
 	}
-	if settings.CA != "" {
-		roots, err := config.Authorities("tls.acme.ca", settings.CA)
-		if err != nil {
-			return nil, err
-		}
-		c.transport.TLSClientConfig = &tls.Config{RootCAs: roots}
-	}
-	c.issuer = autocert.Manager{
-		Prompt: autocert.AcceptTOS,
-		Email:  settings.Email,
-		Cache:  autocert.DirCache(c.dir),
-		Client: &acme.Client{DirectoryURL: settings.URL, UserAgent: "freshet", RetryBackoff: backoff},
-	}
+	c := &Client{authority: ca, folder: folderOf(settings)}
 	for _, name := range settings.Domains {
-		c.domains = append(c.domains, &domain{name: name, attempted: make(chan struct{})})
+		if c.find(name) == nil {
+			c.domains = append(c.domains, newDomain(c, name, log))
+		}
 	}
 	return c, nil
 }
 
-// PrepareDir creates the folder and checks that it is writable. autocert ignores a failure to store
-// a certificate, and would order another at every start.
+// PrepareDir creates the folder and checks that it is writable. Otherwise every start would order
+// another certificate.
 func (c *Client) PrepareDir() error {
-	if err := os.MkdirAll(c.dir, 0o700); err != nil {
-		return fmt.Errorf("tls.acme.dir: %w", err)
+	if err := c.folder.prepare(); err != nil {
+		return fmt.Errorf("tls.acme.dir %s: %w", c.authority.settings.Dir, err)
 	}
-	probe, err := os.CreateTemp(c.dir, "probe")
-	if err != nil {
-		return fmt.Errorf("tls.acme.dir: %w", err)
-	}
-	probe.Close()
-	return os.Remove(probe.Name())
+	return nil
 }
 
-// Certificate returns the certificate for a handshake, also for the CA's challenge. It returns nil
-// if the name is not one of the domains, or has no certificate yet.
+// Load reads what the folder has for the domains. Run does so too.
+func (c *Client) Load() {
+	for _, d := range c.domains {
+		d.load()
+	}
+}
+
+// Run keeps the certificates current until ctx ends.
+func (c *Client) Run(ctx context.Context) {
+	defer c.authority.transport.CloseIdleConnections()
+	c.Load()
+	var all sync.WaitGroup
+	for _, d := range c.domains {
+		all.Go(func() { d.maintain(ctx) })
+		all.Go(func() { d.store(ctx) })
+		if c.Cluster != nil {
+			all.Go(func() { d.follow(ctx) })
+		}
+	}
+	all.Wait()
+}
+
+// Certificate returns the certificate for a handshake, also for the CA's challenge. It may have expired.
+// It is nil if the name is not one of the domains, or has no certificate yet.
 func (c *Client) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	d := c.find(hello.ServerName)
 	if d == nil {
 		return nil, nil
 	}
 	if slices.Equal(hello.SupportedProtos, []string{Protocol}) {
-		return c.issuer.GetCertificate(hello)
+		return d.respondToChallenge()
 	}
 	select {
-	case <-d.attempted:
+	case <-d.started:
 	case <-time.After(startupWait):
 	}
-	return d.current.Load(), nil
+	return d.pair(), nil
+}
+
+// Certificates yields each domain with its certificate, which is nil if there is none yet.
+func (c *Client) Certificates(yield func(domain string, pair *tls.Certificate) bool) {
+	for _, d := range c.domains {
+		if !yield(d.name, d.pair()) {
+			return
+		}
+	}
 }
 
 // find returns the domain with this name, or nil.
@@ -119,100 +135,4 @@ func (c *Client) find(name string) *domain {
 		}
 	}
 	return nil
-}
-
-// Certificates returns the certificate of each domain; nil where there is none yet.
-func (c *Client) Certificates() (all []*tls.Certificate) {
-	for _, d := range c.domains {
-		all = append(all, d.current.Load())
-	}
-	return all
-}
-
-// Run keeps the certificates current until ctx ends. It retries a failed order after firstRetry,
-// doubling up to maxRetry, or after the CA's Retry-After, up to maxRetryAfter. autocert retries a failed
-// renewal every 30 to 60 minutes, and Run logs an error once the renewal is overdue.
-func (c *Client) Run(ctx context.Context) {
-	defer c.transport.CloseIdleConnections()
-	c.issuer.Client.HTTPClient = &http.Client{Transport: stoppable{ctx, problemReader{c}}, Timeout: time.Minute}
-	var all sync.WaitGroup
-	for _, d := range c.domains {
-		all.Go(func() { c.maintain(ctx, d) })
-	}
-	all.Wait()
-}
-
-func (c *Client) maintain(ctx context.Context, d *domain) {
-	attempted := sync.OnceFunc(func() { close(d.attempted) })
-	defer time.AfterFunc(startupWait, attempted).Stop() // a slow CA must not delay every handshake
-	var warned time.Time
-	for retry := firstRetry; ; {
-		d.problem.Store("")
-		pair, err := c.obtain(ctx, d.name)
-		wait := pollInterval
-		switch old := d.current.Load(); {
-		case ctx.Err() != nil:
-			return
-		case err != nil:
-			wait, retry = max(retry, min(retryAfter(err), maxRetryAfter)), min(2*retry, maxRetry)
-			if failed, ok := errors.AsType[*url.Error](err); ok {
-				err = failed.Err // the URL may have a credential
-			}
-			if problem := d.problem.Load(); problem != "" {
-				err = fmt.Errorf("%s; port 443 of the domain must reach listen.public (%w)", problem, err)
-			}
-			c.log.Error("ACME certificate not obtained", "domain", d.name, "retry_in", wait, "error", err)
-		case old == nil || !old.Leaf.Equal(pair.Leaf):
-			d.current.Store(pair)
-			c.log.Info("ACME certificate installed", "domain", d.name, "expires", pair.Leaf.NotAfter)
-		case isOverdue(pair) && time.Since(warned) > maxRetry:
-			warned = time.Now()
-			c.log.Error("ACME certificate not renewed in time", "domain", d.name, "expires", pair.Leaf.NotAfter)
-		}
-		attempted()
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-		}
-	}
-}
-
-// isOverdue reports whether half of autocert's renewal window has passed.
-func isOverdue(pair *tls.Certificate) bool {
-	window := min(pair.Leaf.NotAfter.Sub(pair.Leaf.NotBefore)/3, 30*24*time.Hour)
-	return time.Until(pair.Leaf.NotAfter) < window/2
-}
-
-// obtain returns the domain's ECDSA certificate from memory, the folder or the CA. autocert takes
-// no context, so when ctx ends an order is left to fail at its next request.
-func (c *Client) obtain(ctx context.Context, name string) (*tls.Certificate, error) {
-	var pair *tls.Certificate
-	var err error
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		pair, err = c.issuer.GetCertificate(&tls.ClientHelloInfo{
-			ServerName: name, CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
-		})
-	}()
-	select {
-	case <-done:
-		return pair, err
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
-// stoppable refuses requests once ctx has ended: autocert's renewal timers cannot be stopped.
-type stoppable struct {
-	ctx  context.Context
-	next http.RoundTripper
-}
-
-func (s stoppable) RoundTrip(req *http.Request) (*http.Response, error) {
-	if err := s.ctx.Err(); err != nil {
-		return nil, err
-	}
-	return s.next.RoundTrip(req)
 }

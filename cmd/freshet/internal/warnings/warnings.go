@@ -18,13 +18,13 @@ import (
 // Of returns the warnings for c, which was loaded from layers. Go's memory limit must be the relay's.
 //
 // A short access.secret is not among them: package access reports that, also to embedders.
-func Of(layers config.Layers, c *config.Config) []string { return list(layers, c, ofFeeds(c)) }
+func Of(layers config.Layers, c *config.Config) []string { return list(layers, c, loggedElsewhere(c)) }
 
-// list takes the warnings about feeds, which are slow to find if there are many transforms.
-func list(layers config.Layers, c *config.Config, aboutFeeds []string) (warnings []string) {
+// list takes the result of loggedElsewhere, which is slow to find if there are many transforms.
+func list(layers config.Layers, c *config.Config, logged []string) (warnings []string) {
 	memory := memlimit.Warnings(int64(c.Limits.Memory), memlimit.OfProcess(layers.Environ))
 	all := slices.Concat(config.Overrides(layers), slips(layers), feedsWithoutTopics(layers), openings(c), traps(c),
-		idleVersions(c), aboutFeeds, memory, lackOfRoom(c))
+		idleVersions(c), logged, memory, lackOfRoom(c))
 	for _, warning := range all {
 		if !slices.Contains(warnings, warning) { // a slip can show in the file and in its value
 			warnings = append(warnings, warning)
@@ -35,7 +35,7 @@ func list(layers config.Layers, c *config.Config, aboutFeeds []string) (warnings
 
 // Log logs the warnings that no other part of a relay logs, and returns all.
 func Log(log *slog.Logger, layers config.Layers, c *config.Config) []string {
-	logged := ofFeeds(c)
+	logged := loggedElsewhere(c)
 	all := list(layers, c, logged)
 	for _, warning := range all {
 		if !slices.Contains(logged, warning) {
@@ -45,10 +45,10 @@ func Log(log *slog.Logger, layers config.Layers, c *config.Config) []string {
 	return all
 }
 
-// ofFeeds returns the warnings that package feeds logs itself, since embedders need them too.
-func ofFeeds(c *config.Config) []string {
+// loggedElsewhere returns the warnings that the packages feeds and node log themselves, since embedders need them too.
+func loggedElsewhere(c *config.Config) []string {
 	faults, differences := transform.Review(c)
-	return slices.Concat(feeds.Warnings(c), faults, differences)
+	return slices.Concat(feeds.Warnings(c), faults, differences, expiries(c))
 }
 
 // Room is relay.Room for the protocols that c offers.

@@ -18,10 +18,10 @@ import (
 	"freshet/cmd/freshet/config"
 )
 
-// authority is a CA without a network.
-type authority http.HandlerFunc
+// handlerTransport is a CA without a network.
+type handlerTransport http.HandlerFunc
 
-func (a authority) RoundTrip(req *http.Request) (*http.Response, error) {
+func (a handlerTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	a(w, req)
 	return w.Result(), req.Context().Err()
@@ -34,9 +34,9 @@ func start(t *testing.T, newOrder http.HandlerFunc) (*Client, *child.Transcript)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.transport.Proxy = nil
-	c.transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
-	c.transport.RegisterProtocol("https", authority(func(w http.ResponseWriter, req *http.Request) {
+	c.authority.transport.Proxy = nil
+	c.authority.transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+	c.authority.transport.RegisterProtocol("https", handlerTransport(func(w http.ResponseWriter, req *http.Request) {
 		w.Header().Set("Replay-Nonce", "nonce")
 		switch req.URL.Path {
 		case "/dir":
@@ -97,36 +97,4 @@ func TestSilentCADelaysOnlyTheFirstHandshakes(t *testing.T) {
 			}
 		}
 	})
-}
-
-var responses = []struct {
-	status           int
-	body, name, want string
-}{
-	{200, `{"identifier": {"value": "a.test"}, "challenges": [{"type": "dns-01"}, {"error": {"type": "e:dns", "detail": "NXDOMAIN"}}]}`, "a.test", "e:dns: NXDOMAIN"},
-	{200, `{"status": "invalid", "error": {"type": "e:caa", "detail": "forbidden"}}`, "", "e:caa: forbidden"},
-	{403, `{"type": "e:unauthorized", "detail": "deactivated"}`, "", "e:unauthorized: deactivated"},
-	{502, `<html>`, "", "Bad Gateway"},
-	{400, `{"type": "e:badNonce"}`, "", ""},
-	{200, `{"type": "tls-alpn-01", "status": "pending"}`, "", ""},
-	{200, `-----BEGIN CERTIFICATE-----`, "", ""},
-}
-
-func FuzzFindProblem(f *testing.F) {
-	for _, r := range responses {
-		f.Add(r.status, []byte(r.body))
-	}
-	f.Fuzz(func(t *testing.T, status int, body []byte) {
-		if name, text := findProblem(status, body); name != "" && text == "" {
-			t.Errorf("%q has an empty problem", name)
-		}
-	})
-}
-
-func TestFindProblem(t *testing.T) {
-	for _, r := range responses {
-		if name, got := findProblem(r.status, []byte(r.body)); name != r.name || got != r.want {
-			t.Errorf("%d %s: %q for %q, want %q for %q", r.status, r.body, got, name, r.want, r.name)
-		}
-	}
 }

@@ -1,0 +1,109 @@
+package acme
+
+import (
+	"cmp"
+	"time"
+)
+
+// The retries stay within these limits of Let's Encrypt (https://letsencrypt.org/docs/rate-limits/):
+//
+//	failed validations of a name by an account   5, and one more every 12 minutes
+//	such failures in a row                       1,152, and one more every day
+//	new accounts from an address                 10, and one more every 18 minutes
+//	certificates for a name                      5, and one more every 34 hours
+const (
+	firstRetry, maxRetry = 2 * time.Minute, time.Hour
+	maxRetryAfter        = 24 * time.Hour // of the wait that a CA can ask for
+
+	// A restart may have removed the cause of a failure, so it shortens the wait: to nothing for the
+	// first attempts, and then to retryAfterRestart.
+	burstAttempts     = 5
+	retryAfterRestart = 20 * time.Minute
+
+	// After about a month of failures, one attempt a day keeps the CA from pausing the account.
+	persistentFailures = 800
+	persistentRetry    = 24 * time.Hour
+
+	// issueInterval keeps a relay whose clock is far ahead from ordering one certificate after another.
+	issueInterval = 48 * time.Hour
+)
+
+// attempts is the record of a domain's recent orders. In a cluster it is shared and stored, as JSON.
+type attempts struct {
+	// Each change raises Version. Relay made the change, and breaks a tie.
+	Version uint64 `json:"version"`
+	Relay   string `json:"relay"`
+
+	// Count is the number of attempts since the last success. An attempt counts from its beginning, so
+	// a crash is a failure.
+	Count      int           `json:"count"`
+	Began      time.Time     `json:"began"`
+	Changed    time.Time     `json:"changed"`
+	RetryAfter time.Duration `json:"retry_after_ns,omitempty"` // as the CA has asked, from Changed
+
+	// Challenge is the key authorization of the current attempt (RFC 8555, section 8.1). It is no secret.
+	Challenge string `json:"challenge,omitempty"`
+}
+
+func (a attempts) replaces(old attempts) bool {
+	return cmp.Or(cmp.Compare(a.Version, old.Version), cmp.Compare(a.Relay, old.Relay)) > 0
+}
+
+// clamped returns a record that cannot delay orders for long, even if its writer's clock was wrong.
+func (a attempts) clamped() attempts {
+	now := time.Now()
+	if a.Began.After(now) {
+		a.Began = now
+	}
+	if a.Changed.After(now) {
+		a.Changed = now
+	}
+	a.Count = min(max(a.Count, 0), 1<<30)
+	return a
+}
+
+// begin counts an attempt to replace current, which can be nil.
+func (a *attempts) begin(current *certificate) {
+	// The failures of an earlier renewal remain if another side of a partition has completed it.
+	if a.Changed.Before(current.renewAt().Add(-current.window() / 2)) {
+		a.Count = 0
+	}
+	a.Count++
+	a.Began = time.Now()
+	a.Changed = a.Began
+	a.RetryAfter = 0
+}
+
+// end records an attempt's result.
+func (a *attempts) end(err error) {
+	if err == nil {
+		a.Count = 0
+	}
+	a.Changed = time.Now()
+	a.RetryAfter = retryAfter(err)
+	a.Challenge = ""
+}
+
+// retryAt returns the earliest time for the next attempt, at a relay that has been ready since readyAt.
+func (a attempts) retryAt(current *certificate, readyAt time.Time) time.Time {
+	if a.Count == 0 {
+		return time.Time{}
+	}
+	wait := doubled(firstRetry, a.Count-1, maxRetry)
+	wait = min(wait, current.window()/8) // a certificate that lasts hours gets several attempts too
+	if a.Count >= persistentFailures {
+		wait = persistentRetry
+	}
+	hasRestarted := readyAt.After(a.Began)
+	if hasRestarted && a.Count < burstAttempts {
+		wait = 0
+	} else if hasRestarted {
+		wait = min(wait, retryAfterRestart)
+	}
+	return a.Changed.Add(max(wait, min(a.RetryAfter, maxRetryAfter)))
+}
+
+// doubled returns first after it was doubled so many times, up to limit.
+func doubled(first time.Duration, times int, limit time.Duration) time.Duration {
+	return min(first<<min(times, 16), limit)
+}

@@ -1,0 +1,227 @@
+package acme
+
+import (
+	"context"
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/acme"
+
+	"freshet/cmd/freshet/config"
+)
+
+const (
+	requestTimeout = time.Minute
+	maxResponse    = 1 << 20 // bytes; a certificate chain has a few thousand
+	maxErrorText   = 1000    // bytes; the library quotes a proxy's whole error page
+	maxCommonName  = 64      // RFC 5280, appendix A.1
+)
+
+// An authority is the CA, and this relay's account there.
+type authority struct {
+	// Static after construction.
+	settings  config.ACME
+	id        string // see Status.CA
+	transport *http.Transport
+
+	// account has one value, which a session takes while it registers. So all domains share one account.
+	account chan account
+}
+
+type account struct {
+	key crypto.Signer // nil = not registered by this process
+	id  acme.KeyID
+}
+
+func newAuthority(settings config.ACME) (*authority, error) {
+	a := &authority{
+		settings:  settings,
+		id:        digest([]byte(settings.URL)),
+		transport: &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute},
+		account:   make(chan account, 1),
+	}
+	a.account <- account{}
+	if settings.CA != "" {
+		roots, err := config.Authorities("tls.acme.ca", settings.CA)
+		if err != nil {
+			return nil, err
+		}
+		a.transport.TLSClientConfig = &tls.Config{RootCAs: roots}
+	}
+	return a, nil
+}
+
+// RoundTrip bounds the CA's responses.
+func (a *authority) RoundTrip(req *http.Request) (*http.Response, error) {
+	response, err := a.transport.RoundTrip(req)
+	if err == nil {
+		response.Body = http.MaxBytesReader(nil, response.Body, maxResponse)
+	}
+	return response, err
+}
+
+// A session is for one order.
+type session struct {
+	authority *authority
+	client    *acme.Client
+}
+
+// connect reads the CA's directory.
+func (a *authority) connect(ctx context.Context) (*session, error) {
+	client := &acme.Client{
+		DirectoryURL: a.settings.URL,
+		UserAgent:    "freshet",
+		RetryBackoff: backoff,
+		HTTPClient:   &http.Client{Transport: a, Timeout: requestTimeout},
+	}
+	directory, err := client.Discover(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if directory.OrderURL == "" {
+		return nil, errors.New("tls.acme.url is not the directory of an ACME server (RFC 8555)")
+	}
+	return &session{a, client}, nil
+}
+
+// order obtains a certificate for a name and a key. When prepare returns, the relays must respond to the challenge.
+func (s *session) order(ctx context.Context, name string, key *ecdsa.PrivateKey, prepare func(keyAuthorization string)) (*certificate, error) {
+	if err := s.register(ctx); err != nil {
+		return nil, err
+	}
+	order, err := s.client.AuthorizeOrder(ctx, acme.DomainIDs(name))
+	if err != nil {
+		s.authority.forgetAccount() // the CA may have lost it, or the operator may replace its key
+		return nil, err
+	}
+	for _, location := range order.AuthzURLs {
+		if err := s.authorize(ctx, location, prepare); err != nil {
+			return nil, err
+		}
+	}
+	order, err = s.client.WaitOrder(ctx, order.URI)
+	if err != nil {
+		return nil, err
+	}
+	return s.finalize(ctx, order, name, key)
+}
+
+// register gives the session its account, which it creates if need be.
+func (s *session) register(ctx context.Context) error {
+	known := <-s.authority.account
+	defer func() { s.authority.account <- known }()
+	if known.key != nil {
+		s.client.Key, s.client.KID = known.key, known.id
+		return nil
+	}
+	settings := s.authority.settings
+	key, err := folderOf(settings).accountKey()
+	if err != nil {
+		return fmt.Errorf("%s in tls.acme.dir: %w", accountFile, err)
+	}
+	var details acme.Account
+	if settings.Email != "" {
+		details.Contact = []string{"mailto:" + settings.Email}
+	}
+	s.client.Key = key
+	_, err = s.client.Register(ctx, &details, acme.AcceptTOS)
+	if err != nil && !isRegistered(err) {
+		return err
+	}
+	known = account{key, s.client.KID}
+	return nil
+}
+
+func isRegistered(err error) bool {
+	if refusal, ok := errors.AsType[*acme.Error](err); ok {
+		return refusal.StatusCode == http.StatusConflict
+	}
+	return errors.Is(err, acme.ErrAccountAlreadyExists)
+}
+
+func (a *authority) forgetAccount() {
+	<-a.account
+	a.account <- account{}
+}
+
+// authorize passes an authorization's challenge, unless the CA remembers an earlier validation.
+func (s *session) authorize(ctx context.Context, location string, prepare func(keyAuthorization string)) error {
+	authorization, err := s.client.GetAuthorization(ctx, location)
+	if err != nil || authorization.Status != acme.StatusPending {
+		return err
+	}
+	i := slices.IndexFunc(authorization.Challenges, func(c *acme.Challenge) bool { return c.Type == "tls-alpn-01" })
+	if i < 0 {
+		return errors.New("the CA does not offer the challenge tls-alpn-01")
+	}
+	challenge := authorization.Challenges[i]
+	keyAuthorization, err := s.client.HTTP01ChallengeResponse(challenge.Token) // the same for all types
+	if err != nil {
+		return err
+	}
+	prepare(keyAuthorization)
+	if _, err := s.client.Accept(ctx, challenge); err != nil {
+		return err
+	}
+	_, err = s.client.WaitAuthorization(ctx, location)
+	if _, ok := errors.AsType[*acme.AuthorizationError](err); ok {
+		return fmt.Errorf("unable to satisfy the challenge; port 443 of the domain must reach listen.public: %w", err)
+	}
+	return err
+}
+
+func (s *session) finalize(ctx context.Context, order *acme.Order, name string, key *ecdsa.PrivateKey) (*certificate, error) {
+	template := &x509.CertificateRequest{DNSNames: []string{name}}
+	if len(name) <= maxCommonName {
+		template.Subject.CommonName = name
+	}
+	request, err := x509.CreateCertificateRequest(rand.Reader, template, key)
+	if err != nil {
+		return nil, err
+	}
+	chain, _, err := s.client.CreateCertFromOrder(ctx, order, request, true)
+	if err != nil {
+		return nil, err
+	}
+	text, err := encodePEM(key, chain)
+	if err != nil {
+		return nil, err
+	}
+	return parseCertificate(text, name)
+}
+
+// backoff repeats a request a few times after a stale nonce or a server error. At a rate limit the
+// order fails at once: the default would sleep through Retry-After until the order times out.
+func backoff(failures int, _ *http.Request, response *http.Response) time.Duration {
+	if failures > 6 || response.StatusCode == http.StatusTooManyRequests {
+		return 0
+	}
+	return 100 * time.Millisecond << failures
+}
+
+// retryAfter returns how long a CA at its rate limit has asked to wait; 0 = it has not.
+func retryAfter(err error) (wait time.Duration) {
+	if refusal, ok := errors.AsType[*acme.Error](err); ok {
+		wait, _ = acme.RateLimit(refusal)
+	}
+	return wait
+}
+
+// describe returns an order's error for the log.
+func describe(err error) string {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = fmt.Errorf("request to the CA: %w", failed.Err) // the URL may have a credential
+	}
+	text := err.Error()
+	return strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
+}

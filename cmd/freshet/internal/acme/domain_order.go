@@ -1,0 +1,160 @@
+package acme
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+const (
+	orderTimeout = 10 * time.Minute
+	maxSleep     = time.Minute // timers do not follow the wall clock through a suspend or a correction
+
+	maxTurn = 2 * time.Second // between two relays that could order
+	// silentRounds is how often an order is postponed for a relay that is in view and does not respond.
+	// That relay may have a certificate or a claim.
+	silentRounds = 3
+)
+
+// A renewal is the state of a domain's maintain.
+type renewal struct {
+	*domain
+	readyAt   time.Time
+	unreached attempts  // of this relay to reach the CA. They use up no limit, and delay no other relay
+	restUntil time.Time // after the CA has issued a certificate to this relay
+	postponed int       // how often in a row the order was left to other relays
+	warnedAt  time.Time
+}
+
+// maintain orders a certificate whenever one is due, until ctx ends.
+func (d *domain) maintain(ctx context.Context) {
+	defer time.AfterFunc(startupWait, d.endStartup).Stop() // a slow CA must not delay every handshake
+	if d.client.Cluster != nil {
+		select {
+		case <-d.client.Cluster.Joined():
+		case <-ctx.Done():
+		}
+	}
+	r := renewal{domain: d, readyAt: time.Now()}
+	for ctx.Err() == nil {
+		r.warnIfOverdue()
+		wait := r.untilDue()
+		if wait > 0 {
+			r.postponed = 0
+			sleep(ctx, min(wait, maxSleep), d.wakeMaintain)
+			continue
+		}
+		sleep(ctx, r.untilTurn(), nil)
+		if err := r.attempt(ctx); err != nil && ctx.Err() == nil {
+			d.log.Error("ACME certificate not obtained", "retry_in", r.untilDue().Round(time.Second), "error", describe(err))
+			d.endStartup()
+		}
+	}
+}
+
+// attempt orders a certificate, unless that has become needless or is left to another relay.
+func (r *renewal) attempt(ctx context.Context) error {
+	// The folder may have been restored, or written by the process that this one replaces.
+	r.load()
+	if r.untilDue() > 0 {
+		return nil
+	}
+
+	// A relay that cannot reach the CA must not keep the others waiting with a claim.
+	session, err := r.client.authority.connect(ctx)
+	if r.untilDue() > 0 {
+		return nil
+	}
+	current, _ := r.state()
+	r.unreached.begin(current)
+	r.unreached.end(err)
+	if err != nil {
+		return err
+	}
+
+	// The answers bring the other relays' claims, certificates and attempts.
+	r.setClaim(true)
+	defer r.setClaim(false)
+	others := r.exchangeWithAll(ctx)
+	awaitsSilent := others.hasSilent && r.postponed < silentRounds
+	if others.hasClaim || awaitsSilent {
+		r.postponed++
+		return nil
+	}
+	if r.untilDue() > 0 || ctx.Err() != nil {
+		return nil
+	}
+
+	r.record(ctx, func(a *attempts) { a.begin(current) })
+	err = r.order(ctx, session, current)
+	r.record(ctx, func(a *attempts) { a.end(err) })
+	return err
+}
+
+// order obtains and installs the successor of current, which can be nil.
+func (r *renewal) order(ctx context.Context, s *session, current *certificate) error {
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	key, err := r.keyAfter(current)
+	if err != nil {
+		return err
+	}
+	issued, err := s.order(ctx, r.name, key, func(keyAuthorization string) {
+		r.record(ctx, func(a *attempts) { a.Challenge = keyAuthorization })
+	})
+	if err != nil {
+		return err
+	}
+	r.restUntil = time.Now().Add(min(issued.window(), issueInterval))
+	if issued.hasExpired() {
+		return fmt.Errorf("the new certificate expired at %v: check this host's clock", issued.Leaf.NotAfter)
+	}
+	r.install(issued, "the CA")
+	return nil
+}
+
+// keyAfter returns the key for the next certificate. A cluster takes a new one, since former members
+// have the old key. A single relay keeps its key, which clients may have pinned.
+func (r *renewal) keyAfter(current *certificate) (*ecdsa.PrivateKey, error) {
+	if current != nil && r.client.Cluster == nil {
+		return current.key, nil
+	}
+	return newKey()
+}
+
+// untilDue returns the time until this relay may order; 0 = now.
+func (r *renewal) untilDue() time.Duration {
+	current, shared := r.state()
+	earliest := []time.Time{
+		current.renewAt(),
+		shared.retryAt(current, r.readyAt),
+		r.unreached.retryAt(current, r.readyAt),
+		r.restUntil,
+	}
+	return max(time.Until(slices.MaxFunc(earliest, time.Time.Compare)), 0)
+}
+
+// untilTurn returns how long a due order is left to other relays.
+func (r *renewal) untilTurn() time.Duration {
+	current, shared := r.state()
+	turn := min(maxTurn, current.window()/16)
+	rank, relays := r.rank()
+	first := shared.Count % relays // a failure may be due to one relay's account or network
+	wait := time.Duration((rank-first+relays)%relays) * turn
+	if r.postponed > 0 {
+		wait += doubled(turn, r.postponed-1, 30*turn)
+		wait += rand.N(turn) // two relays may have yielded to each other
+	}
+	return wait
+}
+
+func (r *renewal) warnIfOverdue() {
+	current, _ := r.state()
+	if current.isOverdue() && time.Since(r.warnedAt) >= time.Hour {
+		r.warnedAt = time.Now()
+		r.log.Error("ACME certificate not renewed in time", "expires", current.Leaf.NotAfter)
+	}
+}
