@@ -75,7 +75,7 @@ func TestHandbook(t *testing.T) {
 	start(2)
 	first.Wait()
 	start(3)
-	conf := stage.Adapt(t, "../proxies/haproxy.cfg", "/etc/ssl/freshet.pem", pem, "maxconn 100000", "maxconn 5000", "server relay1 127.0.0.1:8080", strings.TrimSpace(servers))
+	conf := stage.AdaptHAProxy(t, "/etc/ssl/freshet.pem", pem, "maxconn 100000", "maxconn 5000", "server relay1 127.0.0.1:8080", strings.TrimSpace(servers))
 	stage.Serve(t, "127.0.0.1:443", "haproxy", "-db", "-f", conf)
 	await := func(what string, done func() bool) {
 		t.Helper()

@@ -20,7 +20,7 @@ func TestHAProxyWithoutTLSHoldsNoEventBack(t *testing.T) {
 	}
 	host := func(listener string) string { return strings.TrimPrefix(relay.URL(listener), "http://") }
 	_, adminPort, _ := net.SplitHostPort(host("admin"))
-	conf := stage.Adapt(t, "haproxy.cfg", ":443 ssl crt /etc/ssl/freshet.pem alpn h2,http/1.1", free[0],
+	conf := stage.AdaptHAProxy(t, ":443 ssl crt /etc/ssl/freshet.pem alpn h2,http/1.1", free[0],
 		"127.0.0.1:8080", host("plain"), "port 8081", "port "+adminPort, "maxconn 100000", "maxconn 1000")
 	stage.Serve(t, free[0], "haproxy", "-db", "-f", conf)
 	viewer := subscribe(t, "http://"+free[0], "127.0.0.1", nil)

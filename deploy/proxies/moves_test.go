@@ -51,7 +51,7 @@ var balancers = map[string]balancer{
 			_, port, _ := net.SplitHostPort(admin[i])
 			servers += fmt.Sprintf("  server relay%d %s port %s\n", i, plain[i], port)
 		}
-		conf := stage.Adapt(t, "haproxy.cfg", "bind :443", "bind "+at, "/etc/ssl/freshet.pem", stage.Certificate(t, time.Hour),
+		conf := stage.AdaptHAProxy(t, "bind :443", "bind "+at, "/etc/ssl/freshet.pem", stage.Certificate(t, time.Hour),
 			"maxconn 100000", "maxconn 4000", "  server relay1 127.0.0.1:8080", servers, "inter 2s", "inter 500ms")
 		stage.Serve(t, at, "haproxy", "-db", "-f", conf)
 		return "https://" + at

@@ -57,7 +57,7 @@ http {
 func startHAProxy(t *testing.T, at, relay, admin string) *stage.Server {
 	pem := stage.Certificate(t, time.Hour)
 	_, port, _ := net.SplitHostPort(admin)
-	conf := stage.Adapt(t, "haproxy.cfg", "bind :443", "bind "+at, "127.0.0.1:8080", relay, "port 8081", "port "+port, "/etc/ssl/freshet.pem", pem,
+	conf := stage.AdaptHAProxy(t, "bind :443", "bind "+at, "127.0.0.1:8080", relay, "port 8081", "port "+port, "/etc/ssl/freshet.pem", pem,
 		"maxconn 100000", "maxconn 1000")
 	return stage.Serve(t, at, "haproxy", "-db", "-f", conf)
 }

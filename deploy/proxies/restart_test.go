@@ -41,7 +41,7 @@ func TestRollingRestart(t *testing.T) {
 		servers += fmt.Sprintf("  server relay%d %s port %s\n", i, ports[4*i], admin)
 	}
 	at := ports[12]
-	conf := stage.Adapt(t, "haproxy.cfg", "bind :443", "bind "+at, "/etc/ssl/freshet.pem", stage.Certificate(t, time.Hour), "maxconn 100000", "maxconn 1000",
+	conf := stage.AdaptHAProxy(t, "bind :443", "bind "+at, "/etc/ssl/freshet.pem", stage.Certificate(t, time.Hour), "maxconn 100000", "maxconn 1000",
 		"  server relay1 127.0.0.1:8080", servers, "inter 2s", "inter 200ms")
 	stage.Serve(t, at, "haproxy", "-db", "-f", conf)
 	url := "https://" + at

@@ -79,6 +79,9 @@ func Serve(t testing.TB, address, program string, args ...string) *Server {
 	return s
 }
 
+// PID returns the program's process id.
+func (s *Server) PID() int { return s.cmd.Process.Pid }
+
 // Kill ends the program at once. Its connections are cut.
 func (s *Server) Kill() {
 	s.once.Do(func() {
