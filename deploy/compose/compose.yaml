@@ -1,7 +1,8 @@
 # A cluster of three relays, Prometheus with the alerts, and Grafana with the dashboard, on one machine:
 #
-#   make build
-#   export FRESHET_CLUSTER_KEY=$(bin/freshet key) FRESHET_LISTEN_ADMIN_TOKEN=$(bin/freshet key) FRESHET_PUBLISH_TOKENS=$(bin/freshet key)
+#   make build GOOS=linux
+#   export FRESHET_CLUSTER_KEY=$(openssl rand -base64 32)
+#   export FRESHET_LISTEN_ADMIN_TOKEN=$(openssl rand -hex 32) FRESHET_PUBLISH_TOKENS=$(openssl rand -hex 32)
 #   docker compose -f deploy/compose/compose.yaml up --build --detach --wait
 #
 # The relays are at ports 8080, 8082 and 8084, Prometheus at 9090, Grafana at 3000. Topics survive "down" and "up";
@@ -9,8 +10,7 @@
 name: freshet
 
 x-relay: &relay
-  image: freshet
-  build:
+  build:  # no image name: Compose builds the three at once, and one tag would collide
     context: ../..
     dockerfile: deploy/container/Containerfile
   environment:

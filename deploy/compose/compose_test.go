@@ -32,8 +32,11 @@ func TestCompose(t *testing.T) {
 				}
 			}
 		}
-		if service.Image == "freshet" {
+		if service.Build != nil {
 			relays++
+			if service.Image != "" {
+				t.Errorf("%s builds the tag %q, which collides with the other relays' builds", service.Name, service.Image)
+			}
 			var variables []string
 			for name, value := range service.Environment {
 				variables = append(variables, name+"="+*value)

@@ -2,6 +2,7 @@ package container
 
 import (
 	"bytes"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -77,6 +78,36 @@ func TestImage(t *testing.T) {
 	}
 }
 
+// On a Mac, Go builds for Darwin by default. The image needs a Linux binary, which a Mac cannot run.
+func TestStepsWorkOnAMac(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs another program")
+	}
+	// In place of the compiler, this prints the target system.
+	tools := t.TempDir()
+	const compiler = "#!/bin/sh\n[ $1 != build ] || echo compiled for $GOOS\n"
+	if err := os.WriteFile(filepath.Join(tools, "go"), []byte(compiler), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	buildStep := regexp.MustCompile(`(?m)^[# ]*(make build.*)$`)
+	for _, file := range []string{"Containerfile", "../compose/compose.yaml", "../../docs/operations/deployment.md"} {
+		text, err := os.ReadFile(file)
+		step := buildStep.FindSubmatch(text)
+		if step == nil {
+			t.Fatalf("%s has no build step: %v", file, err)
+		}
+		build := exec.Command("sh", "-c", string(step[1]))
+		build.Dir = "../.."
+		build.Env = append(os.Environ(), "GOOS=darwin", "PATH="+tools+":"+os.Getenv("PATH"))
+		if out, err := build.CombinedOutput(); err != nil || !bytes.Contains(out, []byte("compiled for linux")) {
+			t.Errorf("%s: want a Linux binary from %q, got %v\n%s", file, step[1], err, out)
+		}
+		if bytes.Contains(text, []byte("$(bin/freshet")) {
+			t.Errorf("%s runs the Linux binary outside the container", file)
+		}
+	}
+}
+
 // commands is what buildah can use of the manual's docker commands.
 type commands struct {
 	build, exec     []string // the arguments
@@ -84,9 +115,9 @@ type commands struct {
 }
 
 // The other flags of "docker run" need a Docker engine, and "make tools" has run "make build".
-var dockerBlock = regexp.MustCompile(`^make build
+var dockerBlock = regexp.MustCompile(`^make build GOOS=linux
 docker build (.+)
-token=\$\(bin/freshet key\)
+token=\$\(openssl rand -hex 32\)
 docker run .*--name relay .*\\
 .* -e (\S+) (\S+)
 docker exec relay (.+)
