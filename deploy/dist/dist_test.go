@@ -159,9 +159,13 @@ func TestPackages(t *testing.T) {
 	t.Run("deb", func(t *testing.T) {
 		unit := shell(t, dir, `dpkg-deb -x freshet_1.2.3_*.deb root; cat root/usr/lib/systemd/system/freshet.service`)
 		start := regexp.MustCompile(`ExecStart=(\S+) run -config (\S+)`).FindStringSubmatch(unit)
-		if _, err := os.Stat(filepath.Join(dir, "root", start[2])); err != nil {
-			t.Error(err)
-		}
+		t.Run("configuration", func(t *testing.T) {
+			const script = `unshare --mount sh "$SOURCE/deploy/dist/testdata/dpkg" `
+			if problem := shell(t, dir, script+`2>&1 || true`); problem != "" {
+				t.Skip("needs a mount namespace: " + problem)
+			}
+			shell(t, dir, script+`freshet_1.2.3_*.deb `+start[2])
+		})
 		checkLinks(t, filepath.Join(dir, "root/usr/share/doc/freshet"))
 		relayAnEvent(t, filepath.Join(dir, "root", start[1]))
 	})

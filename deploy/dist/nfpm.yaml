@@ -9,7 +9,8 @@ depends: [passwd]
 contents:
   - {src: "${BINARY}", dst: /usr/bin/freshet, expand: true, file_info: {mode: 0755}}
   - {src: "${UNIT}", dst: /usr/lib/systemd/system/freshet.service, expand: true}
-  - {src: deploy/systemd/freshet.yaml, dst: /etc/freshet/freshet.yaml, type: config|noreplace}
+  # postinstall copies this to /etc. As a conffile, dpkg would replace an unedited one that is in use.
+  - {src: deploy/systemd/freshet.yaml, dst: /usr/share/freshet/freshet.yaml}
   - {src: "${MANUAL}", dst: /usr/share/doc/freshet, type: tree, expand: true}
 scripts:
   postinstall: deploy/dist/postinstall
