@@ -22,6 +22,7 @@ var testedElsewhere = []struct{ page, test string }{
 	{"docs/operations/http3.md", "TestSelfSignedPages"},
 	{"docs/operations/kubernetes.md", "TestKubernetesPage"},
 	{"docs/operations/regions.md", "TestRegionsAndBigEvent"},
+	{"docs/operations/tls.md", "TestCertificateChanges"},
 	{"docs/operations/tls.md", "TestSelfSignedPages"},
 
 	{"docs/operations/runbook.md", "TestRunbookCommands"},

@@ -56,6 +56,7 @@ func TestHandbook(t *testing.T) {
 		m.on(relay, `
 			install -m 640 -g freshet `+pem+` /etc/freshet/tls/fullchain.pem
 			install -m 640 -g freshet `+pem+` /etc/freshet/tls/privkey.pem
+			sed -i '/^  acme:/,/^$/c\  cert: /etc/freshet/tls/fullchain.pem\n  key: /etc/freshet/tls/privkey.pem' /etc/freshet/freshet.yaml
 			echo "FRESHET_CLUSTER_KEY=`+key+`" >/etc/freshet/secrets
 			printf '`+tokens+`' >/etc/freshet/tokens
 			sed -i 's/^  plain: off$/  plain: ":8080"\n  admin: ":8081"\n  proxies: [10.99.0.0\/16]/' /etc/freshet/freshet.yaml

@@ -27,7 +27,7 @@ func runInside(t *testing.T) bool {
 	if os.Getenv(insideVariable) != "" {
 		return true
 	}
-	for _, program := range []string{"freshet", "haproxy", "ip", "nsenter", "setpriv", "useradd", "openssl"} {
+	for _, program := range []string{"freshet", "haproxy", "ip", "nsenter", "setpriv", "useradd", "openssl", "pebble"} {
 		stage.Program(t, program)
 	}
 	try := exec.Command("sh", "-c", `mount -t tmpfs tmpfs /mnt && mkdir /mnt/new /mnt/work && mount -t overlay overlay -o lowerdir=/etc,upperdir=/mnt/new,workdir=/mnt/work /etc`)
@@ -114,6 +114,9 @@ func (m *machines) add(number int) {
 	m.command("ip", "addr", "add", net+"1/30", "dev", name)
 	m.command("ip", "link", "set", name, "up")
 	m.on(name, "ip addr add "+net+"2/30 dev eth0 && ip link set eth0 up && ip route add default via "+net+"1")
+	// No relay may ask Let's Encrypt, whatever its file says.
+	m.on(name, `mkdir -p /etc/systemd/system/freshet.service.d
+		printf '[Service]\nEnvironment=`+ownCA+`\n' > /etc/systemd/system/freshet.service.d/ca.conf`)
 	m.names = append(m.names, name)
 }
 

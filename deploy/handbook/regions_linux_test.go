@@ -48,6 +48,7 @@ func TestRegionsAndBigEvent(t *testing.T) {
 	edges := regions.take("Add the edges", 2)
 	follow(edges...)
 	regions.wantAllTaken()
+	s.awaitCertificate("relay1", "relay5", "relay6")
 	s.wantAllKeysAt("relay6")
 	follow(secondDay.take("Rotate the cluster key", 1)...)
 	follow(edges[1])
@@ -104,7 +105,7 @@ func TestRegionFilesAgree(t *testing.T) {
 			t.Fatal(err)
 		}
 		access = append(access, shipped["access"])
-		for _, section := range []string{"listen", "topics"} {
+		for _, section := range []string{"listen", "tls", "topics"} {
 			if !reflect.DeepEqual(shipped[section], printed[section]) {
 				t.Errorf("%s has the %s %v, and the page %v", name, section, shipped[section], printed[section])
 			}

@@ -30,6 +30,7 @@ func TestSecondDay(t *testing.T) {
 	}
 	s := newSite(t, 4)
 	s.followFirstDay()
+	certificate := s.awaitCertificate("relay1")
 	page := readPage(t, "second-day.md")
 	take, follow := page.take, s.operator.follow
 
@@ -53,6 +54,7 @@ func TestSecondDay(t *testing.T) {
 	}
 
 	step(take("Add a relay", 2)...)
+	s.wantCertificate(certificate, "relay4")
 	alerts.awaitTargets(4)
 	step(take("Remove a relay", 2)...)
 	alerts.awaitTargets(3)
@@ -67,10 +69,14 @@ func TestSecondDay(t *testing.T) {
 	step(take("Upgrade", 2)...)
 	s.operator.run(`for host in $hosts; do ssh $host 'test /proc/$(cat /run/freshet.pid)/exe -ef /usr/local/bin/freshet'; done`)
 	step(take("Back up", 1)...)
+	if strings.Contains(s.operator.run(`tar xzOf $backup/relay1.tar.gz`), "PRIVATE KEY") {
+		t.Error("the backup has a private key")
+	}
 	s.operator.run(`curl -fs -H "Authorization: Bearer $token" -d 'after the backup' $url/events/news`)
 	traffic.wantNothingMissed()
 
 	step(take("Restore", 3)...)
+	s.wantCertificate(certificate, "relay1", "relay2", "relay4")
 	page.wantAllTaken()
 	if news := s.operator.run(`curl -fs "$url/events/news?from=oldest&format=json"`); strings.Contains(news, "after the backup") {
 		t.Errorf("the backup was not restored: %s", news)
@@ -98,17 +104,26 @@ func TestSecondDay(t *testing.T) {
 	alerts.wantPaged("FreshetClusterDown")
 }
 
-// followFirstDay starts the relays of three-relays.md. Two waits in its file are shortened: drain_delay,
-// which only adds up over twenty restarts, and event_timeout, so that a night takes seconds.
+// followFirstDay starts the relays of three-relays.md.
 func (s *site) followFirstDay() {
+	s.installRelays()
+	s.startRelays()
+}
+
+// installRelays shortens two waits in the file of three-relays.md: drain_delay, which only adds up over
+// twenty restarts, and event_timeout, so that a night takes seconds.
+func (s *site) installRelays() {
 	page := readPage(s.t, "three-relays.md")
 	file := page.take("Configure", 1)[0]
 	file.Text = strings.NewReplacer("drain_delay: 5s", "drain_delay: 0s", "event_timeout: 5m", "event_timeout: 3s").Replace(file.Text)
 	s.operator.follow(file)
 	s.operator.follow(page.take("Install", 1)...)
-	s.issueCertificate()
-	s.operator.follow(page.take("Certificate", 1)...)
+}
+
+func (s *site) startRelays() {
+	page := readPage(s.t, "three-relays.md")
 	s.operator.follow(page.take("Start", 2)...)
+	s.awaitCertificate("relay1", "relay2", "relay3")
 	s.origin.score()
 	s.operator.follow(page.take("Check HTTP/2, HTTP/3 and the token", 2)...)
 }

@@ -25,7 +25,7 @@ type shell struct {
 func newShell(t *testing.T, variables ...string) *shell {
 	s := &shell{t: t, home: t.TempDir()}
 	path := []string{filepath.Dir(testdata(t, "ssh")), filepath.Dir(stage.Program(t, "freshet")), os.Getenv("PATH")}
-	s.environ = append(variables, "HOME="+s.home, "PATH="+strings.Join(path, ":"))
+	s.environ = append(variables, ownCA, "HOME="+s.home, "PATH="+strings.Join(path, ":"))
 	s.save(".variables", "")
 	return s
 }

@@ -3,7 +3,6 @@ package handbook
 import (
 	"context"
 	"crypto/sha256"
-	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -23,8 +22,8 @@ import (
 )
 
 // TestThreeRelays does what docs/three-relays.md says, with a browser, behind the page's firewall.
-// The test plays DNS, the origin and Certbot. It logs the times of a failover, which count only on an
-// idle machine.
+// The test plays DNS and the origin, and Pebble the CA. It logs the times of a failover, which count only
+// on an idle machine.
 func TestThreeRelays(t *testing.T) {
 	for _, program := range []string{"chromium", "curl", "iptables"} {
 		stage.Program(t, program)
@@ -39,9 +38,8 @@ func TestThreeRelays(t *testing.T) {
 	follow(take("Configure", 1)...)
 	install := take("Install", 1)
 	follow(install...)
-	s.issueCertificate()
-	follow(take("Certificate", 1)...)
 	follow(take("Start", 2)...)
+	s.awaitCertificate(s.names...)
 
 	t.Log("the installation is repeated, also without the first one's directory")
 	secrets := s.operator.run("cat secrets")
@@ -54,11 +52,6 @@ func TestThreeRelays(t *testing.T) {
 
 	s.origin.score()
 	follow(take("Check HTTP/2, HTTP/3 and the token", 2)...)
-
-	t.Log("the certificate is renewed")
-	s.issueCertificate()
-	s.operator.run("run-parts --exit-on-error /etc/letsencrypt/renewal-hooks/deploy")
-	s.awaitCertificate()
 
 	replay := take("Replay at another relay", 2)
 	follow(replay[0])
@@ -115,12 +108,11 @@ func TestSelfSignedPages(t *testing.T) {
 	operator := newShell(t)
 	const headless = `chromium() { command chromium --headless --no-sandbox --disable-background-networking --dump-dom "$@"; }` + "\n"
 	printed := ""
-	for _, page := range []string{"tls.md", "http3.md"} {
-		for _, block := range stage.Blocks(t, "operations/"+page) {
-			if block.IsCommand() {
-				printed = operator.run(headless + block.Text)
-				operator.expect("$ freshet health -ready\nready\n")
-			}
+	selfSigned := readPage(t, "operations/tls.md").take("TLS", 1) // TestCertificateChanges follows the rest
+	for _, block := range append(selfSigned, stage.Blocks(t, "operations/http3.md")...) {
+		if block.IsCommand() {
+			printed = operator.run(headless + block.Text)
+			operator.expect("$ freshet health -ready\nready\n")
 		}
 	}
 	// With QUIC forced, Chromium does not fall back to TCP.
@@ -129,12 +121,11 @@ func TestSelfSignedPages(t *testing.T) {
 	}
 }
 
-// A site is what the page takes for granted: hosts, DNS, an origin, and the operator's machine.
+// A site is what the page takes for granted: hosts, DNS, an origin, a CA, and the operator's machine.
 type site struct {
 	*machines
-	operator    *shell
-	origin      *scoreOrigin
-	certificate tls.Certificate // the newest
+	operator *shell
+	origin   *scoreOrigin
 }
 
 const (
@@ -165,40 +156,13 @@ func newSite(t *testing.T, hosts int) *site {
 	}
 	s.ownEtc()
 	s.here(common + `for i in 1 2 3 4 5 6; do echo "10.99.$i.2 relay$i"; done >> /etc/hosts`)
+	s.startCA()
 	return s
 }
 
-// issueCertificate leaves a new certificate where Certbot does, and makes the operator's machine trust it.
-func (s *site) issueCertificate() {
-	pem := stage.Certificate(s.t, 90*24*time.Hour)
-	s.here(`cd /etc; mkdir -p letsencrypt/live/events.example.com letsencrypt/renewal-hooks/deploy
-		ln -sf ` + pem + ` letsencrypt/live/events.example.com/fullchain.pem
-		ln -sf ` + pem + ` letsencrypt/live/events.example.com/privkey.pem
-		openssl x509 -in ` + pem + ` >> ` + trustStore)
-	var err error
-	s.certificate, err = tls.LoadX509KeyPair(pem, pem)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
-// awaitCertificate waits until every relay serves the newest certificate.
-func (s *site) awaitCertificate() {
-	for _, relay := range s.names {
-		stage.Eventually(s.t, func() bool {
-			conn, err := tls.Dial("tcp", relay+":443", &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // it is compared below
-			if err != nil {
-				s.t.Fatal(err)
-			}
-			defer conn.Close()
-			return conn.ConnectionState().PeerCertificates[0].Equal(s.certificate.Leaf)
-		}, func() string { return relay + " serves the old certificate" })
-	}
-}
-
-// open starts a browser that trusts the newest certificate, and waits until the file shows a current score.
+// open starts a browser that trusts the relays' certificate, and waits until the file shows a current score.
 func (s *site) open(file string, options ...chromedp.ExecAllocatorOption) context.Context {
-	pin := sha256.Sum256(s.certificate.Leaf.RawSubjectPublicKeyInfo)
+	pin := sha256.Sum256(s.awaitCertificate(s.names...).RawSubjectPublicKeyInfo)
 	options = append(options, chromedp.Flag("ignore-certificate-errors", false), chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("ignore-certificate-errors-spki-list", base64.StdEncoding.EncodeToString(pin[:])))
 	tab := chromium.Open(s.t, options...)

@@ -3,13 +3,14 @@ package handbook
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"freshet/deploy/internal/stage"
 )
 
-// A single relay that was installed from the archive is replaced as upgrading.md says, and keeps its events.
+// A single relay that was installed from the archive is replaced as upgrading.md says, and keeps its events
+// and its certificate.
 func TestHotUpgrade(t *testing.T) {
+	stage.Program(t, "iptables")
 	if !runInside(t) {
 		return
 	}
@@ -24,25 +25,24 @@ func TestHotUpgrade(t *testing.T) {
 		t.Fatalf("upgrading.md has %d blocks of commands; this test runs one, and TestHandbook another", blocks)
 	}
 
-	m := newMachines(t)
-	m.add(1)
-	pem := stage.Certificate(t, time.Hour)
-	m.on("relay1", "cp "+archivePath(t)+" /run/freshet.tar.gz && cd /run\n"+book["With systemd"][0])
-	m.on("relay1", `
-		install -m 640 -g freshet `+pem+` /etc/freshet/tls/fullchain.pem
-		install -m 640 -g freshet `+pem+` /etc/freshet/tls/privkey.pem
+	records["events.example.com."] = [][4]byte{{10, 99, 1, 2}}
+	s := newSite(t, 1)
+	s.on("relay1", "cp "+archivePath(t)+" /run/freshet.tar.gz && cd /run\n"+book["With systemd"][0])
+	s.on("relay1", `
 		echo FRESHET_PUBLISH_TOKENS=first >/etc/freshet/secrets
 		sed -i '/^cluster:/,/^$/d' /etc/freshet/freshet.yaml`)
-	m.on("relay1", book["With systemd"][1])
-	m.on("relay1", "curl -fsk -H 'Authorization: Bearer first' -d before https://127.0.0.1/events/scores")
+	s.on("relay1", book["With systemd"][1])
+	certificate := s.awaitCertificate("relay1")
+	s.on("relay1", "curl -fsk -H 'Authorization: Bearer first' -d before https://127.0.0.1/events/scores")
 
-	m.on("relay1", "cd /run/freshet\n"+book["A single relay"][0])
+	s.on("relay1", "cd /run/freshet\n"+book["A single relay"][0])
 	stage.Eventually(t, func() bool {
-		return m.on("relay1", `test -e "/proc/$(cat /run/freshet.pid)/exe" || echo ended`) == "ended\n"
+		return s.on("relay1", `test -e "/proc/$(cat /run/freshet.pid)/exe" || echo ended`) == "ended\n"
 	}, func() string {
-		return "the old process still runs:\n" + m.on("relay1", "journalctl -u freshet")
+		return "the old process still runs:\n" + s.on("relay1", "journalctl -u freshet")
 	})
-	if got := m.on("relay1", "curl -fsk 'https://127.0.0.1/events/scores?from=oldest&format=json'"); !strings.Contains(got, `"data":"before"`) {
+	if got := s.on("relay1", "curl -fsk 'https://127.0.0.1/events/scores?from=oldest&format=json'"); !strings.Contains(got, `"data":"before"`) {
 		t.Errorf("after the upgrade the topic has %s", got)
 	}
+	s.wantCertificate(certificate, "relay1")
 }

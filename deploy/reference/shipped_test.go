@@ -21,7 +21,7 @@ func TestShippedFilesGiveNoWarning(t *testing.T) {
 	paths := strings.NewReplacer("/etc/freshet/tls/fullchain.pem", pem, "/etc/freshet/tls/privkey.pem", pem,
 		"/etc/freshet/mirror.token", token, "/var/lib/freshet", t.TempDir())
 	member := []string{stage.ClusterKey, "FRESHET_PUBLISH_TOKENS=secret", "REGION=virginia", "PUBLIC_ADDRESS=192.0.2.1"}
-	member = append(member, "FRESHET_ACCESS_SECRET="+strings.Repeat("s", 32))
+	member = append(member, stage.NoCA, "FRESHET_ACCESS_SECRET="+strings.Repeat("s", 32))
 	for name, variables := range map[string][]string{
 		"systemd/freshet.yaml":   member,
 		"regions/hub.yaml":       member,

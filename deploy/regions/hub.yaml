@@ -4,9 +4,10 @@ listen:
   public: ":443"                       # TCP and UDP
   plain: off
   health: true                         # serve /readyz on port 443, for health checks
-tls:
-  cert: /etc/freshet/tls/fullchain.pem # the same in all regions: viewers may connect to any
-  key: /etc/freshet/tls/privkey.pem
+tls:                                   # the same at hubs and edges; this accepts the terms of Let's Encrypt
+  acme:
+    domains: [events.example.com]
+    dir: /var/lib/freshet/acme
 
 cluster:
   region: frankfurt

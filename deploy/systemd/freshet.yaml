@@ -5,8 +5,9 @@ listen:
   plain: off
   health: true                         # serve /readyz on port 443, for health checks
 tls:
-  cert: /etc/freshet/tls/fullchain.pem # reloaded when the files change
-  key: /etc/freshet/tls/privkey.pem
+  acme:                                # or cert and key, for certificate files
+    domains: [events.example.com]      # your domain; this accepts the terms of Let's Encrypt
+    dir: /var/lib/freshet/acme         # private keys
 
 cluster:
   join: [relay1.internal, relay2.internal, relay3.internal]

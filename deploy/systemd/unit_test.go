@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"strconv"
 	"testing"
-	"time"
 
 	"freshet/deploy/internal/stage"
 )
@@ -32,10 +31,9 @@ func TestUnit(t *testing.T) {
 	}
 }
 
-// The configuration that the handbook starts from has no mistake, once its certificate and its secrets are there.
+// The configuration that the handbook starts from has no mistake, once its secrets are there.
 func TestConfiguration(t *testing.T) {
-	pem := stage.Certificate(t, time.Hour)
-	file := stage.Adapt(t, "freshet.yaml", "/etc/freshet/tls/fullchain.pem", pem, "/etc/freshet/tls/privkey.pem", pem, "/var/lib/freshet", t.TempDir())
+	file := stage.Adapt(t, "freshet.yaml", "/var/lib/freshet", t.TempDir())
 	freshet := stage.Program(t, "freshet")
 	key, err := exec.Command(freshet, "key").Output()
 	if err != nil {
@@ -43,7 +41,7 @@ func TestConfiguration(t *testing.T) {
 	}
 	check := exec.Command(freshet, "check", filepath.Base(file))
 	check.Dir = filepath.Dir(file)
-	check.Env = append(os.Environ(), "FRESHET_CLUSTER_KEY="+string(key[:len(key)-1]), "FRESHET_PUBLISH_TOKENS=secret")
+	check.Env = append(os.Environ(), "FRESHET_CLUSTER_KEY="+string(key[:len(key)-1]), "FRESHET_PUBLISH_TOKENS=secret", stage.NoCA)
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

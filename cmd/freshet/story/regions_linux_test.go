@@ -38,12 +38,13 @@ func TestThreeRegions(t *testing.T) {
 		t.Fatal(err)
 	}
 	pem := testcert.WriteFile(t, testcert.New(testcert.Options{Host: "events.example.com"}).PEM())
+	const acme = "acme:\n    domains: [events.example.com]\n    dir: /var/lib/freshet/acme"
 	start := func(region, host int, file string) {
 		t.Helper()
 		address := fmt.Sprintf("10.78.%d.%d", region, host)
 		conf := adaptFile(t, sourceRoot+"/deploy/regions/"+file,
 			"hub1.example.com", "10.78.1.1", "hub2.example.com", "10.78.1.2", "hub3.example.com", "10.78.1.3",
-			`":443"`, address+":443", "/etc/freshet/tls/fullchain.pem", pem, "/etc/freshet/tls/privkey.pem", pem)
+			`":443"`, address+":443", acme, "cert: "+pem+"\n  key: "+pem)
 		if file == "hub.yaml" {
 			conf = adaptFile(t, conf, "/var/lib/freshet", t.TempDir())
 		}

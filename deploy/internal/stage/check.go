@@ -15,6 +15,9 @@ var ClusterKey = "FRESHET_CLUSTER_KEY=" + config.FormatKey([32]byte{1, 2, 3})
 // AdminToken is the variable that the manual sets wherever the admin listener is on the network.
 const AdminToken = "FRESHET_LISTEN_ADMIN_TOKEN=a-token-for-the-admin-listener"
 
+// NoCA is the variable that keeps a shipped file's tls.acme away from Let's Encrypt.
+const NoCA = "FRESHET_TLS_ACME_URL=https://ca.invalid/dir"
+
 // Check runs "freshet check" on a file, with these further variables, and returns what it prints.
 func Check(t testing.TB, file string, variables ...string) ([]byte, error) {
 	t.Helper()
