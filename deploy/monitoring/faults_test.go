@@ -246,7 +246,7 @@ var allFaults = []fault{
 		return []string{s.relay("-feed=[" + s.timedFeed(time.Minute) + "]").URL("admin")}
 	}},
 	{"freshet-old", []string{"FreshetCertificateExpires", "FreshetCertificateReloadFailed"}, func(s *scene) []string {
-		pem := stage.Certificate(s.t, 72*time.Hour)
+		pem := stage.Certificate(s.t, 15*time.Minute) // a fifth of its lifetime
 		relay := s.relay("-public", "127.0.0.1:0", "-set", "tls.cert="+pem, "-set", "tls.key="+pem)
 		if err := os.Truncate(pem, 100); err != nil {
 			s.t.Fatal(err)

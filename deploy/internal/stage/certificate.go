@@ -25,7 +25,7 @@ func Certificate(t testing.TB, lasts time.Duration) (path string) {
 		SerialNumber: big.NewInt(1),
 		Subject:      pkix.Name{CommonName: "events.example.com"},
 		DNSNames:     []string{"events.example.com"},
-		NotBefore:    time.Now().AddDate(0, 0, -60),
+		NotBefore:    time.Now().Add(-time.Hour),
 		NotAfter:     time.Now().Add(lasts),
 	}
 	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
