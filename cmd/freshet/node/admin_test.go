@@ -28,7 +28,12 @@ type testNode struct {
 
 func startNode(t *testing.T, c *config.Config) *testNode {
 	t.Helper()
-	n, err := Open(c, Options{Log: slog.New(slog.DiscardHandler)})
+	return startNodeWith(t, c, Options{Log: slog.New(slog.DiscardHandler)})
+}
+
+func startNodeWith(t *testing.T, c *config.Config, o Options) *testNode {
+	t.Helper()
+	n, err := Open(c, o)
 	if err != nil {
 		t.Fatal(err)
 	}

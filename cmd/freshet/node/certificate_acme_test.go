@@ -43,6 +43,9 @@ type pebble struct {
 	relay *config.Config // of a relay that orders from it
 	roots *x509.CertPool // of the certificates that it issues
 	stop  func()
+
+	address string // of its API
+	log     *child.Transcript
 }
 
 func startPebble(t *testing.T, validSeconds int) *pebble {
@@ -66,11 +69,12 @@ func startPebble(t *testing.T, validSeconds int) *pebble {
 		"profiles": {"default": {"validityPeriod": %d}}}}`, api, management, files.cert, files.key, port, port, validSeconds))
 	cmd := exec.Command("pebble", "-config", settings, "-dnsserver", startResolver(t))
 	cmd.Env = []string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0", "PEBBLE_AUTHZREUSE=0"}
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	log := child.NewTranscript()
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(log, t.Output()), t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p := &pebble{relay: config.Default(), roots: x509.NewCertPool(), stop: sync.OnceFunc(func() {
+	p := &pebble{address: api, log: log, relay: config.Default(), roots: x509.NewCertPool(), stop: sync.OnceFunc(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})}
@@ -170,5 +174,8 @@ func TestACMEReportsFailedValidation(t *testing.T) {
 	}
 	if got := testutil.ToFloat64(s.expiry()); got != 0 {
 		t.Errorf("the expiry metric is %v", got)
+	}
+	if testutil.ToFloat64(s.expiring()) != 1 {
+		t.Error("a missing certificate raises no alert")
 	}
 }

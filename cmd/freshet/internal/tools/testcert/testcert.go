@@ -1,5 +1,5 @@
 // Package testcert makes certificates for the tests and tools of cmd. Each is valid for servers and
-// clients, from an hour ago for a year.
+// clients, by default from an hour ago for a year.
 package testcert
 
 import (
@@ -27,6 +27,8 @@ type Options struct {
 	RSABits     int    // 0 = ECDSA with P-256
 	IsAuthority bool
 	Issuer      *Pair // nil = self-signed
+
+	NotBefore, NotAfter time.Time
 }
 
 // A Pair is a certificate and its key.
@@ -45,8 +47,9 @@ func New(o Options) *Pair {
 		p.Key = must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	}
 	template := &x509.Certificate{
-		Subject:   pkix.Name{CommonName: o.Name},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
+		Subject:     pkix.Name{CommonName: o.Name},
+		NotBefore:   cmp.Or(o.NotBefore, time.Now().Add(-time.Hour)),
+		NotAfter:    cmp.Or(o.NotAfter, time.Now().AddDate(1, 0, 0)),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		IsCA:        o.IsAuthority, BasicConstraintsValid: o.IsAuthority,
 	}

@@ -1,0 +1,247 @@
+package acme
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+)
+
+var three = []string{"a", "b", "c"}
+
+// startBeforeRenewal starts three relays with a certificate that is due in a minute.
+func (s *stage) startBeforeRenewal() {
+	s.put("a", testName, issue(testName, 60*24*time.Hour-time.Minute, 90*24*time.Hour))
+	s.start(three...)
+	time.Sleep(time.Second)
+	s.wantCurrent(three...)
+}
+
+func TestOneOrderForEachRenewal(t *testing.T) {
+	for name, relays := range map[string][]string{"cluster": three, "single": {"a"}} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(s *stage) {
+				s.isSingle = len(relays) == 1
+				s.start(relays...)
+				time.Sleep(2*time.Hour - time.Second)
+				s.wantCurrent(relays...)
+				s.wantOrders(1)
+				time.Sleep(15 * time.Second)
+				s.wantCurrent(relays...)
+				s.wantOrders(2)
+				s.wantLogged("ERROR", 0)
+				if isKept := s.ca.issued[0].Equal(s.ca.issued[1]); isKept != s.isSingle {
+					s.Errorf("the key was kept: %v", isKept)
+				}
+				if got := s.exchanges.Load(); got > 120 {
+					s.Errorf("%d exchanges in two hours", got)
+				}
+			})
+		})
+	}
+}
+
+func TestManyRelaysAndDomains(t *testing.T) {
+	play(t, func(s *stage) {
+		var names []string
+		for i := range 12 {
+			names = append(names, fmt.Sprint("r", i))
+		}
+		s.domains = []string{"a.test", "b.test", "c.test", "a.test"}
+		s.start(names...)
+		time.Sleep(time.Minute)
+		s.wantCurrent(names...)
+		s.wantOrders(3)
+		if got := len(s.ca.accounts); got != 1 {
+			s.Errorf("%d accounts", got)
+		}
+	})
+}
+
+// The second relay starts one turn earlier, so both claim within a round trip.
+func TestSimultaneousClaims(t *testing.T) {
+	for offset := -3 * latency; offset <= 3*latency; offset += latency {
+		play(t, func(s *stage) {
+			s.set(noRoute, "a")
+			s.start("a", "b")
+			time.Sleep(maxTurn + offset)
+			s.stop("a")
+			s.set(none, "a")
+			s.start("a")
+			time.Sleep(time.Minute)
+			s.wantCurrent("a", "b")
+			s.wantOrders(1)
+		})
+	}
+}
+
+func TestSlowOrderKeepsItsClaim(t *testing.T) {
+	play(t, func(s *stage) {
+		s.ca.validationTime = 8 * time.Minute
+		s.start(three...)
+		time.Sleep(9 * time.Minute)
+		s.wantCurrent(three...)
+		s.wantOrders(1)
+		if got := s.exchanges.Load(); got > 100 {
+			s.Errorf("%d exchanges", got)
+		}
+	})
+}
+
+func TestRenewalWithOneFaultyRelay(t *testing.T) {
+	for f, within := range map[fault]time.Duration{
+		noRoute: 10 * time.Second, cutOff: 10 * time.Second, isolated: time.Minute, silent: time.Minute, refused: 130 * time.Second,
+	} {
+		t.Run(string(f), func(t *testing.T) {
+			play(t, func(s *stage) {
+				s.startBeforeRenewal()
+				s.set(f, "a")
+				time.Sleep(time.Minute + within)
+				s.wantCurrent("b", "c")
+				if f.stopsExchanges() {
+					s.set(none, "a")
+					time.Sleep(maxExchangeRetry)
+				}
+				s.wantCurrent(three...)
+				s.wantLogged(`from="the CA"`, 1)
+			})
+		})
+	}
+}
+
+func TestOrderingRelayDies(t *testing.T) {
+	play(t, func(s *stage) {
+		s.start(three...)
+		time.Sleep(2 * time.Second)
+		s.wantOrders(1)
+		s.stop("a")
+		time.Sleep(firstRetry + 10*time.Second)
+		s.wantCurrent("b", "c")
+		s.wantOrders(2)
+	})
+}
+
+func TestWipedRelayWaitsForSlowPeers(t *testing.T) {
+	play(t, func(s *stage) {
+		s.put("b", testName, issue(testName, 0, time.Hour))
+		s.set(silent, "b")
+		s.start("a", "b")
+		time.Sleep(10 * time.Second)
+		s.set(none, "b")
+		time.Sleep(20 * time.Second)
+		s.wantCurrent("a", "b")
+		s.wantOrders(0)
+	})
+}
+
+func TestClusterSharesItsBackoff(t *testing.T) {
+	play(t, func(s *stage) {
+		s.ca.failsValidations = true
+		s.start(three...)
+		time.Sleep(time.Minute)
+		for i, minutes := range []time.Duration{2, 4, 8, 16, 32, 60} {
+			s.wantOrders(i + 1)
+			time.Sleep(minutes * time.Minute)
+		}
+		s.wantLogged("port 443", 7)
+		s.ca.with(func() {
+			s.ca.failsValidations = false
+		})
+		time.Sleep(time.Hour)
+		s.wantCurrent(three...)
+	})
+}
+
+func TestRestartsStayWithinLimits(t *testing.T) {
+	play(t, func(s *stage) {
+		s.ca.failsValidations = true
+		for restart := range 30 {
+			delete(s.dirs, "a")
+			s.start("a", "b")
+			time.Sleep(90 * time.Second)
+			if restart < burstAttempts {
+				s.wantOrders(restart + 1)
+			}
+			s.stop("a", "b")
+		}
+		s.wantOrders(burstAttempts + 1)
+	})
+}
+
+func TestSingleRelayRetriesAtEachStart(t *testing.T) {
+	play(t, func(s *stage) {
+		s.isSingle = true
+		s.set(refused, "a")
+		for range 8 {
+			s.start("a")
+			time.Sleep(time.Second)
+			s.stop("a")
+		}
+		s.wantLogged("not obtained", 8)
+	})
+}
+
+func TestCAIsDownAndLosesItsAccounts(t *testing.T) {
+	play(t, func(s *stage) {
+		s.isSingle = true
+		s.start("a")
+		time.Sleep(time.Minute)
+		s.set(noRoute, "a")
+		time.Sleep(148 * time.Minute)
+		s.wantLogged("not renewed in time", 0)
+		time.Sleep(5 * time.Minute)
+		s.wantLogged("not renewed in time", 1)
+		s.wantLogged("not obtained", 5)
+		s.wantLogged(testURL, 0)
+		s.ca.with(func() { clear(s.ca.accounts) })
+		s.set(none, "a")
+		time.Sleep(15 * time.Minute)
+		s.wantCurrent("a")
+	})
+}
+
+func TestWrongClockDoesNotUseUpCertificates(t *testing.T) {
+	for _, days := range []time.Duration{70, 100} {
+		play(t, func(s *stage) {
+			s.isSingle = true
+			s.ca.lifetime, s.ca.backdating = 90*24*time.Hour, days*24*time.Hour
+			s.start("a")
+			time.Sleep(34 * time.Hour)
+			s.wantOrders(1)
+		})
+	}
+}
+
+func TestYearsOfFailuresDoNotPauseTheAccount(t *testing.T) {
+	play(t, func(s *stage) {
+		const days = 1000
+		var a attempts
+		for began := time.Now(); time.Since(began) < days*24*time.Hour; {
+			a.begin(nil)
+			a.end(errors.New("invalid"))
+			time.Sleep(time.Until(a.retryAt(nil, began)))
+		}
+		if a.Count < days || a.Count > 1152+days {
+			s.Errorf("%d attempts", a.Count)
+		}
+	})
+}
+
+func TestOldFailuresDoNotSlowTheNextRenewal(t *testing.T) {
+	play(t, func(s *stage) {
+		s.put("a", testName+attemptsSuffix, []byte(`{"version": 40, "count": 20, "changed": "1999-11-01T00:00:00Z"}`))
+		s.set(refused, "a", "b", "c")
+		s.startBeforeRenewal()
+		time.Sleep(2 * time.Minute)
+		s.wantLogged("retry_in=2m0s", 1)
+	})
+}
+
+func TestAttemptsFromTheFutureExpire(t *testing.T) {
+	play(t, func(s *stage) {
+		s.put("a", testName+attemptsSuffix, []byte(`{"version": 1, "count": 9, "began": "2100-01-01T00:00:00Z", "changed": "2100-01-01T00:00:00Z"}`))
+		s.start("a")
+		time.Sleep(retryAfterRestart + time.Minute)
+		s.wantCurrent("a")
+	})
+}
