@@ -42,6 +42,7 @@ func TestCertificateChanges(t *testing.T) {
 	s.operator.follow(readPage(t, "second-day.md").take("Roll out a change", 1)...)
 	s.operator.run("sh install.sh $hosts")
 	first := s.issueFiles()
+	s.here("touch -d yesterday /etc/letsencrypt/live/*/*") // tar keeps only whole seconds
 	s.followTLS(page.take("Copying files to several hosts", 1))
 	s.startRelays()
 
