@@ -107,9 +107,13 @@ func TestFilesReplaceAnExpiredACMECertificate(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			file := agedCertificate(t, c.fileName, 90*day, c.fileLeft)
 			s := loadCertificates(t, config.TLS{Cert: file, Key: file, ACME: storedACME(t, agedCertificate(t, "relay.test", 90*day, c.acmeLeft))})
+			began := time.Now()
 			got, err := s.choose(&tls.ClientHelloInfo{ServerName: "relay.test", SupportedVersions: []uint16{tls.VersionTLS13}})
 			if isFile := got == s.local[0].pair(); err != nil || isFile != c.wantsFile {
 				t.Errorf("%+v: got the file: %v, error %v", c, isFile, err)
+			}
+			if waited := time.Since(began); c.wantsFile && waited > 0 {
+				t.Errorf("the handshake waited %v for the CA", waited)
 			}
 		})
 	}

@@ -44,6 +44,9 @@ func openCertificates(c config.TLS, log *slog.Logger) (*certificateSet, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+	if s.acme != nil {
+		s.acme.Fallback = s.validLocal
+	}
 	return s, nil
 }
 
@@ -89,12 +92,8 @@ func (s *certificateSet) config() *tls.Config {
 // the client supports, else the first of all.
 func (s *certificateSet) choose(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if s.acme != nil {
-		pair, err := s.acme.Certificate(hello)
-		if err != nil {
-			return nil, err
-		}
-		if pair != nil {
-			return s.replaceIfExpired(pair, hello), nil
+		if pair, err := s.acme.Certificate(hello); pair != nil || err != nil {
+			return pair, err
 		}
 	}
 	pairs := slices.DeleteFunc(s.pairs(), func(pair *tls.Certificate) bool { return pair == nil })
@@ -105,23 +104,15 @@ func (s *certificateSet) choose(hello *tls.ClientHelloInfo) (*tls.Certificate, e
 	return pairs[max(i, 0)], nil
 }
 
-// replaceIfExpired returns a valid certificate from the files in place of an expired one, if there is any.
-func (s *certificateSet) replaceIfExpired(pair *tls.Certificate, hello *tls.ClientHelloInfo) *tls.Certificate {
-	if !hasExpired(pair) {
-		return pair
-	}
+// validLocal returns the first unexpired certificate from the files that suits a client, or nil.
+func (s *certificateSet) validLocal(hello *tls.ClientHelloInfo) *tls.Certificate {
 	for _, c := range s.local {
-		other := c.pair()
-		if !hasExpired(other) && hello.SupportsCertificate(other) == nil {
-			return other
+		pair := c.pair()
+		if time.Now().Before(pair.Leaf.NotAfter) && hello.SupportsCertificate(pair) == nil {
+			return pair
 		}
 	}
-	return pair
-}
-
-// hasExpired is false for the response to a challenge, which has no Leaf.
-func hasExpired(pair *tls.Certificate) bool {
-	return pair.Leaf != nil && time.Now().After(pair.Leaf.NotAfter)
+	return nil
 }
 
 // pairs returns the current certificates, with nil for each that ACME has yet to obtain.

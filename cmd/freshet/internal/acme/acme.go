@@ -49,6 +49,8 @@ const startupWait = 2 * time.Second
 type Client struct {
 	// Cluster is nil for a single relay or a mirror. Set it before Run.
 	Cluster Cluster
+	// Fallback returns another valid certificate for a handshake, or nil. It can be nil.
+	Fallback func(*tls.ClientHelloInfo) *tls.Certificate
 
 	authority *authority
 	folder    folder
@@ -101,8 +103,8 @@ func (c *Client) Run(ctx context.Context) {
 	all.Wait()
 }
 
-// Certificate returns the certificate for a handshake, also for the CA's challenge. It may have expired.
-// It is nil if the name is not one of the domains, or has no certificate yet.
+// Certificate returns the certificate for a handshake, also for the CA's challenge. It is nil if the
+// name is not one of the domains. If the domain's certificate is missing or has expired, Fallback goes first.
 func (c *Client) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	d := c.find(hello.ServerName)
 	if d == nil {
@@ -110,6 +112,16 @@ func (c *Client) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, erro
 	}
 	if slices.Equal(hello.SupportedProtos, []string{Protocol}) {
 		return d.respondToChallenge()
+	}
+	current, _ := d.state()
+	if current != nil && !current.hasExpired() {
+		return &current.Certificate, nil
+	}
+	if c.Fallback != nil {
+		other := c.Fallback(hello)
+		if other != nil {
+			return other, nil
+		}
 	}
 	select {
 	case <-d.started:
