@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"testing"
 )
@@ -28,5 +29,16 @@ func TestEraseOfADamagedLastRecord(t *testing.T) {
 	defer j.Close()
 	if found["a"] != "erased;" || found["b"] != "kept;" {
 		t.Errorf("found %v, want a erased and b kept", found)
+	}
+}
+
+// An erasure that has not seen every file must not be acknowledged.
+func TestEraseWithAnUnreadableFile(t *testing.T) {
+	j, _, _ := open(t, threeFiles(t).folder)
+	defer j.Close()
+	write(t, j, record("b", Gone, ""))
+	must(t, os.Rename(j.files[1].path, j.files[1].path+"~"))
+	if err := j.Erase([]string{"b"}); !errors.Is(err, ErrUnreadable) {
+		t.Errorf("Erase returns %v, want ErrUnreadable", err)
 	}
 }

@@ -53,7 +53,7 @@ func (j *Journal) MarkUnwritten(topics []string) error {
 
 // MarkComplete notes that everything is written, including the consequences of what Load reported.
 func (j *Journal) MarkComplete() error {
-	if j.marker == markerReserve {
+	if j.hasDurableMarker(markerReserve) {
 		return nil
 	}
 	if err := j.renameMarker(markerReserve); err != nil {
@@ -64,8 +64,10 @@ func (j *Journal) MarkComplete() error {
 	return nil
 }
 
+func (j *Journal) hasDurableMarker(name string) bool { return j.marker == name && !j.redo.marker }
+
 func (j *Journal) renameMarker(name string) error {
-	if j.marker == name {
+	if j.hasDurableMarker(name) {
 		return nil
 	}
 	path, err := filepath.Join(j.folder, name), os.ErrNotExist
@@ -79,5 +81,7 @@ func (j *Journal) renameMarker(name string) error {
 		return err
 	}
 	j.marker = name
-	return syncFolder(j.folder)
+	err = syncFolder(j.folder)
+	j.redo.marker = err != nil
+	return err
 }

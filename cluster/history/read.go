@@ -65,7 +65,7 @@ func (j *Journal) repair() {
 	}
 	for _, f := range j.files {
 		f.truncate()
-		f.dirty = f.size > 0 // a process that was killed has not synced it
+		f.dirty = true // nobody has synced this cut, or what a killed process wrote
 	}
 }
 

@@ -138,6 +138,7 @@ type slot struct {
 func (s *scanner) scanFile(f *file, c *contents) error {
 	indexDamaged := c.indexIntact < f.synced.Index
 	slots, damaged := s.slots(f, c), false
+	hasSideFiles := f.indexed || s.manifest != nil || s.manifestDamaged // a release without them writes no hints
 	end := 0
 	for _, x := range slots {
 		if x.Kind > Gone {
@@ -148,8 +149,9 @@ func (s *scanner) scanFile(f *file, c *contents) error {
 			s.unexplained = place{f, int64(end)}
 		}
 		damaged = damaged || x.start > end || x.lost
+		mayHaveLostHint := hasSideFiles && x.start > end
 		end = max(end, x.end)
-		lacksExtension := !x.indexed && !x.lost && (indexDamaged || isHinted(c.data, x.start))
+		lacksExtension := !x.indexed && !x.lost && (indexDamaged || mayHaveLostHint || isHinted(c.data, x.start))
 		s.scanSlot(&x, place{f, int64(x.start)}, lacksExtension)
 	}
 	if int64(end) < f.synced.Data {

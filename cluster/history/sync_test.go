@@ -11,9 +11,12 @@ import (
 	"time"
 )
 
+// delayIndex makes the next index entries wait, as they do under load.
+func delayIndex(j *Journal) { j.indexedAt = time.Now().Add(time.Hour) }
+
 func put(t *testing.T, j *Journal, topic string, kind Kind, text string, needsExtension bool) {
 	t.Helper()
-	j.indexedAt = time.Now().Add(time.Hour) // as under load
+	delayIndex(j)
 	must(t, j.Put([]Addition{{ExtendedRecord{record(topic, kind, text), []byte("x")}, needsExtension}}))
 }
 
@@ -131,4 +134,32 @@ func TestMissingFileAfterKill(t *testing.T) {
 	j.Close()
 	must(t, os.Remove(j.files[0].path))
 	wantHistory(t, j.folder, map[string]string{"b": "1+secret;2+y;", "c": "1+secret;2+y;3+;"}, "a")
+}
+
+// A sync says why the index cannot be written, and a later one catches up.
+func TestUnwritableIndex(t *testing.T) {
+	j, _, _ := open(t, t.TempDir())
+	defer j.Close()
+	put(t, j, "a", Whole, "1", false)
+	index := j.files[0].indexPath()
+	must(t, os.Mkdir(index, 0o700))
+	if err := j.syncNow(nil); err == nil || !strings.Contains(err.Error(), index) {
+		t.Errorf("the sync returns %v, want an error that names the index", err)
+	}
+	must(t, os.Remove(index))
+	must(t, j.syncNow(nil))
+	wantHistory(t, j.folder, map[string]string{"a": "1+x;"})
+}
+
+func TestWritingAfterAllTopicsAreGone(t *testing.T) {
+	j, _, _ := open(t, t.TempDir())
+	defer j.Close()
+	put(t, j, "a", Whole, "1", true)
+	put(t, j, "a", Gone, "", false)
+	s, err := j.BeginSync(nil)
+	must(t, err)
+	put(t, j, "b", Whole, "1", true)
+	must(t, s.Run())
+	j.EndSync(s)
+	wantHistory(t, j.folder, map[string]string{"b": "1+x;"})
 }

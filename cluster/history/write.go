@@ -98,6 +98,7 @@ func (j *Journal) Put(records []Addition) error {
 	for i := range records {
 		j.track(&records[i].Record, place{f, j.offsets[i]})
 		j.unsynced[records[i].Topic] = struct{}{}
+		delete(j.redo.topics, records[i].Topic)
 	}
 	return nil
 }
