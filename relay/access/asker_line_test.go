@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"freshet/relay/clients"
 )
 
 // A lineScript has an application that answers one question a second.
@@ -171,5 +173,37 @@ func TestPlacesAreBounded(t *testing.T) {
 	}
 	if n := len(l.places) + len(l.olderPlaces); n > 2*mostPlaces {
 		t.Errorf("%d places are kept", n)
+	}
+}
+
+func TestLeavingCostsNoOtherAddressItsTurn(t *testing.T) {
+	playLine(t, 0, func(s *lineScript) {
+		s.arrive(0, "-", 1)
+		var leaves []func()
+		for i, session := range "abcde" {
+			leaves = append(leaves, s.arrive(byte(1+i), string(session), 1))
+		}
+		leaves[4]()
+		leaves[1]()
+		s.want("-acd")
+	})
+}
+
+// Addresses that only have turns to miss must not pile up behind a long line.
+func TestIdleAddressesAreBounded(t *testing.T) {
+	l := newLine()
+	quota := clients.NewTurns(2*mostAddresses, 1)
+	for i := range mostAddresses + 100 {
+		who, err := quota.Take(netip.AddrFrom4([4]byte{198, 18, byte(i >> 8), byte(i)}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.add(&openQuestion{who: who, request: &clientRequest{ticket: l.newTicket()}})
+	}
+	for range 200 {
+		l.next()
+	}
+	if len(l.addresses) != mostAddresses {
+		t.Errorf("%d addresses are kept, want %d", len(l.addresses), mostAddresses)
 	}
 }

@@ -3,7 +3,10 @@ package access
 import (
 	"encoding/json"
 	"net/http"
+	"strings"
 	"testing"
+
+	"github.com/golang-jwt/jwt/v5"
 )
 
 // Whatever the text, it never yields a grant or a header without a limit.
@@ -22,4 +25,15 @@ func FuzzLimits(f *testing.F) {
 			t.Error("the header sets no limit")
 		}
 	})
+}
+
+// A grant with a malformed key allows nothing, and the refusal names it.
+func TestMalformedKeyGrant(t *testing.T) {
+	a := mustNew(t, Config{Secret: testSecret})
+	rights := json.RawMessage(`{"grants": [{"topics": ["t"], "keys": ["a\\"]}]}`)
+	token := sign(t, jwt.SigningMethodHS256, []byte(testSecret), jwt.MapClaims{"freshet": rights})
+	v := a.now(t, a.request(Read, "t", "", "Authorization: Bearer "+token))
+	if v.Answer != Forbidden || !strings.Contains(v.Detail, "grants[0]") {
+		t.Errorf("%v (%s), want a refusal that names grants[0]", v, v.Detail)
+	}
 }

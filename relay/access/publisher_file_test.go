@@ -1,6 +1,7 @@
 package access
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -67,7 +68,11 @@ func TestTokenFileMayBeEmpty(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		a := mustNew(t, Config{Publishers: []Publisher{{File: path}}})
+		var logged strings.Builder
+		a := mustNewIn(t, Config{Publishers: []Publisher{{File: path}}}, Host{Log: slog.New(slog.NewTextHandler(&logged, nil))})
+		if !strings.Contains(logged.String(), "contains no token") {
+			t.Errorf("%q logs %q, want a warning", text, &logged)
+		}
 		for _, header := range []string{"Authorization: Bearer ", "Authorization: Bearer withdrawn", "Accept: */*"} {
 			if v := a.now(t, a.request(Publish, "a", "", header)); v.Answer == Allowed {
 				t.Errorf("%q admits %q", text, header)
