@@ -134,6 +134,7 @@ func serveBlocking(t *testing.T, seen func(*Conn)) (port int) {
 			if err != nil {
 				return
 			}
+			context.AfterFunc(t.Context(), func() { _ = conn.Close() }) // a client may leave it open
 			conns.Go(func() { serveOne(conn, seen) })
 		}
 	})

@@ -37,6 +37,7 @@ func TestInvalidFrames(t *testing.T) {
 		"HEADERS padded":        {rawFrame(http2.FrameHeaders, 5|http2.FlagHeadersPadded, 3, []byte{9, 0x82}), http2.ErrCodeProtocol},
 		"HEADERS padded, begun": {rawFrame(http2.FrameHeaders, http2.FlagHeadersPadded, 3, []byte{9, 0x82}), http2.ErrCodeProtocol},
 		"HEADERS without pad":   {rawFrame(http2.FrameHeaders, 5|http2.FlagHeadersPadded, 3, nil), http2.ErrCodeProtocol},
+		"HEADERS no pad, begun": {rawFrame(http2.FrameHeaders, http2.FlagHeadersPadded, 3, nil), http2.ErrCodeProtocol},
 		"HEADERS short":         {rawFrame(http2.FrameHeaders, 5|http2.FlagHeadersPriority, 3, []byte{0, 0, 0, 0}), http2.ErrCodeProtocol},
 	} {
 		for _, cut := range []int{0, 1} {

@@ -263,3 +263,21 @@ func TestCatchUpLeavesATopicWithAnArchiveToItsReplay(t *testing.T) {
 		})
 	}
 }
+
+// The state stands for events that the client has not seen, so the client is not at the end yet.
+func TestCatchUpOfAnEndedTopicSendsTheState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := newPulsingSet(t, keepEvents(4096))
+		req := catchUpAfter(setKey(t, s, "q", "a", "first"))
+		req.Parts[0].From.SeenEnd = true // an earlier end, after which the topic went on
+		churn(t, s, "q", 200)
+		if err := s.node.End(t.Context(), "q"); err != nil {
+			t.Fatal(err)
+		}
+		v := view(t, s, req)
+		v.read()
+		if !saysCatchUp(v) || !bytes.Contains(v.text(), []byte("b=last")) {
+			t.Errorf("want the last values with catch_up, got %.300s", v.text())
+		}
+	})
+}
