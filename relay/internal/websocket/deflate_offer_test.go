@@ -8,16 +8,17 @@ import (
 
 // "@" stands for the extension's name, and a line break begins another header.
 var offers = map[string]string{
-	"@":                                "@", // Safari, whose window must be kept
-	"@; client_max_window_bits":        "@; client_no_context_takeover",
-	"@;client_max_window_bits=8":       "@; client_no_context_takeover",
-	"@; client_no_context_takeover":    "@; client_no_context_takeover",
-	"@; server_no_context_takeover":    "@; server_no_context_takeover",
-	"@; server_max_window_bits=15":     "@; server_max_window_bits=15",
-	`@; server_max_window_bits = "\9"`: "@; server_max_window_bits=9",
-	"@; server_max_window_bits=8, @":   "@; server_max_window_bits=8",
-	"x-webkit-deflate-frame, ,@":       "@",
-	"@; client_max_window_bits; x\n@":  "@",
+	"@":                          "@", // Safari, whose window must be kept
+	"@; client_max_window_bits":  "@",
+	"@;client_max_window_bits=8": "@",
+	"@; client_max_window_bits; client_no_context_takeover": "@; client_no_context_takeover",
+	"@; client_no_context_takeover":                         "@; client_no_context_takeover",
+	"@; server_no_context_takeover":                         "@; server_no_context_takeover",
+	"@; server_max_window_bits=15":                          "@; server_max_window_bits=15",
+	`@; server_max_window_bits = "\9"`:                      "@; server_max_window_bits=9",
+	"@; server_max_window_bits=8, @":                        "@; server_max_window_bits=8",
+	"x-webkit-deflate-frame, ,@":                            "@",
+	"@; client_max_window_bits; x\n@":                       "@",
 
 	"":                                "",
 	"@-2":                             "",
