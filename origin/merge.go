@@ -235,7 +235,9 @@ func (mg *merger) resolve(ctx context.Context, o *Output) error {
 	}
 	t, firstIsWhole := b.table(topic), mg.source.mergesAll()
 	verdict := t.Judge(e.Key)
-	if o.Always {
+	// A poll cannot reconnect for whole values, so a key that it finds outdated would be withheld for ever.
+	continuesPoll := firstIsWhole && mg.source.can.Poll > 0 && old.Data != nil
+	if o.Always || continuesPoll {
 		verdict = mergepatch.Reliable
 	}
 	switch {

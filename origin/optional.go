@@ -18,6 +18,7 @@ type optionals struct {
 	recorder recordingSink
 	repairs  repairsSink
 	verdicts verdictLog
+	discards discardingLog
 	silence  silenceKeeper
 	replica  replicaStore
 	doubts   doubtingStore
@@ -36,6 +37,7 @@ func (s *Source) setUpOptionals() {
 	o.recorder, _ = s.Sink.(recordingSink)
 	o.repairs, _ = s.Sink.(repairsSink)
 	o.verdicts, _ = s.Log.(verdictLog)
+	o.discards, _ = s.Log.(discardingLog)
 	o.silence, _ = s.Log.(silenceKeeper)
 	o.replica, _ = s.Store.(replicaStore)
 	o.doubts, _ = s.Store.(doubtingStore)
@@ -79,6 +81,13 @@ type verdictLog interface {
 	// the backoff before the next, held what is left of a Retry-After, and keys are those of the KeyPlan. The pull
 	// makes no request until it returns, and then backs off for mostWait at most; 0 = for the rest of wait.
 	OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) (mostWait time.Duration)
+}
+
+// A discardingLog is a verdictLog that may read from the origin during OriginRefused, and discard that.
+type discardingLog interface {
+	// SettleGap is called after OriginRefused, and before a connection's first message. If events may have been
+	// lost, it calls commit, which gives the feed's topics a gap, and returns its error.
+	SettleGap(commit func() error) error
 }
 
 // A silenceKeeper is a Log that keeps the EventTimeout of a Template's topics for another Source. It takes

@@ -26,7 +26,8 @@ func TestGoldenPlacement(t *testing.T) {
 			probeRequest{Log: "feed:a", ID: "x", Within: 9, Keys: []string{"k"}, Waits: waits},
 			`{"log":"feed:a","id":"x","within":9,"keys":["k"],` + waitsText + `}`,
 		},
-		{probeResult{probeFailed, waits}, `{"outcome":"failed",` + waitsText + `}`},
+		{probeResult{Outcome: probePassed, IsEmpty: true}, `{"outcome":"passed","empty":true}`},
+		{probeResult{Outcome: probeFailed, Waits: waits}, `{"outcome":"failed",` + waitsText + `}`},
 		{[]string{probeDeclined, probeRunning, probePassed}, `["declined","running","passed"]`},
 	} {
 		if got, err := json.Marshal(c.value); string(got) != c.want {

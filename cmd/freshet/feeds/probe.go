@@ -33,6 +33,7 @@ func (r probeRequest) timeLimit() time.Duration {
 type probeResult struct {
 	Outcome string               `json:"outcome"`
 	Waits   map[string]time.Time `json:"waits,omitempty"` // set if the probe has got a Retry-After
+	IsEmpty bool                 `json:"empty,omitempty"` // a poll has passed, and its response had nothing to publish
 }
 
 // The outcomes of a probe.

@@ -56,6 +56,7 @@ func (f *steadyFeed) runProbe(ctx context.Context, settings config.Feed, client 
 	f.log.Info("feed probed for the relay that reads it: the origin works here")
 	f.standing.notePassed()
 	result.Outcome = probePassed
+	result.IsEmpty = sink.isPoll && !sink.hasOutputs
 	return result
 }
 
@@ -77,6 +78,8 @@ func newProbeSource(settings config.Feed, keys []string) (*origin.Source, error)
 type probeSink struct {
 	stop   context.CancelCauseFunc
 	isPoll bool
+
+	hasOutputs bool // a message had one that is not ignored; owned by the pull
 
 	mu   sync.Mutex
 	hold *time.Timer // runs while the stream works; nil = it does not
@@ -118,6 +121,14 @@ func (s *probeSink) OriginRefused(_ context.Context, cause error, _, _ time.Dura
 	s.stop(cause)
 	return 0
 }
+
+func (s *probeSink) Record(_ string, _ *sse.Event, outputs []origin.Output) {
+	if slices.ContainsFunc(outputs, func(o origin.Output) bool { return o.Kind != origin.OutputIgnored }) {
+		s.hasOutputs = true
+	}
+}
+
+func (*probeSink) Forget() {}
 
 func (*probeSink) Append(_ context.Context, _ string, events []sse.Event) (int, string, error) {
 	return len(events), "", nil

@@ -65,10 +65,10 @@ func newKeyInMixedCluster(t *testing.T) {
 		eventually(t, fmt.Sprint(want, " unreadable feeds"), func() (string, bool) { return "", home.count("freshet_feed_unreadable") == want })
 	}
 	awaitBlames(1)
-	reload(home)
-	awaitBlames(0)
 	time.Sleep(6 * time.Second) // three times what a handover waits
 	if others := o.visitsSince(o.began, "/sse", home.name, older.name); len(others) > 0 || heir.count("freshet_feeds_pulled") != 1 {
 		t.Errorf("the feed has not stayed at %s: %+v", heir.name, others)
 	}
+	reload(home)
+	awaitBlames(0)
 }
