@@ -1,6 +1,8 @@
 // Publishes to freshet relays in batches. One batch is in flight at a time, which keeps each topic's
 // order. It is retried at the next relay under one Idempotency-Key, which prevents duplicates.
 
+/** @import { Http2Session } from "node:http2" */
+/** @import { Socket } from "node:net" */
 /** @import { Item, Publisher, PublisherOptions, Result } from "./index.d.ts" */
 
 /**
@@ -244,6 +246,7 @@ function createTransport({
   const headers = { "Content-Type": "application/x-ndjson", ...(bearer && { Authorization: `Bearer ${bearer}` }) };
   const outage = new OutageLog();
   let current = 0, hasWorked = false, hasWarnedOfURL = false;
+  let followsTimeout = false; // no response has come since an attempt timed out
 
   /** @param {string} body @param {string} key @param {string} query */
   async function retry(body, key, query) {
@@ -252,10 +255,13 @@ function createTransport({
     for (let tries = 1; ; tries++) {
       const url = new URL(query, urls[current]);
       const suspectsSuffix = !hasWorked && url.pathname.endsWith("/events/events");
-      const outcome = await attempt(url, suspectsSuffix, {
+      const signal = AbortSignal.timeout(timeout);
+      const outcome = await attempt(url, suspectsSuffix, followsTimeout, {
         method: "POST", body, headers: { ...headers, "Idempotency-Key": key },
-        redirect: "manual", signal: AbortSignal.timeout(timeout),
+        redirect: "manual", signal,
       });
+      if (outcome.status !== 0) followsTimeout = false;
+      else if (signal.aborted) followsTimeout = true;
       outcome.detail = redact(String(outcome.detail ?? `status ${outcome.status}`), bearer);
       const mayBeRestart = hasWorked && outcome.isForeign404;
       if (!mayBeRestart && !isTransient(outcome.status)) return outcome;
@@ -288,12 +294,18 @@ function createTransport({
   };
 }
 
-/** @param {URL} url @param {boolean} suspectsSuffix @param {RequestInit} request @returns {Promise<Outcome>} */
-async function attempt(url, suspectsSuffix, request) {
+/**
+ * @param {URL} url
+ * @param {boolean} suspectsSuffix
+ * @param {boolean} followsTimeout
+ * @param {RequestInit} request
+ * @returns {Promise<Outcome>}
+ */
+async function attempt(url, suspectsSuffix, followsTimeout, request) {
   const unavailable = (/** @type {unknown} */ cause) => ({ status: 0, detail: `${url.host}: ${cause}` });
   let response, text;
   try {
-    response = await fetch(url, request);
+    response = await fetchOverLiveConnection(url, request, followsTimeout);
     text = await response.text();
   } catch (error) {
     const cause = (error instanceof Error && error.cause) || error;
@@ -386,4 +398,82 @@ function throttledLog() {
     last = performance.now();
     console.error(`freshet: ${error.message}`);
   };
+}
+
+// ---- dead connections
+//
+// Over HTTP/2, a timeout resets only the stream, so a retry would take the same dead connection.
+// The publisher and resumable-stream both have this section, since each must work as a single file.
+
+const PING_TIMEOUT = 1500; // ms
+const SENDING_HEADERS = "undici:client:sendHeaders";
+const STREAM_CREATED = "http2.client.stream.created";
+
+/** @type {WeakSet<Http2Session>} */
+const sessionsAwaitingPing = new WeakSet();
+/** @type {object | undefined} */
+let denoClient;
+
+/**
+ * Calls fetch, and leaves a dead connection where the runtime offers a way. In Node, the request
+ * fails with such a connection, and the next one opens another through the same dispatcher.
+ * @param {string | URL} url
+ * @param {RequestInit} request
+ * @param {boolean} followsTimeout
+ */
+async function fetchOverLiveConnection(url, request, followsTimeout) {
+  const runtime = /** @type {any} */ (globalThis);
+  let stopChecking;
+  try {
+    if (followsTimeout && runtime.Deno) denoClient ??= runtime.Deno.createHttpClient({ http2: false });
+    else if (followsTimeout) stopChecking = checkSessionsTo(new URL(url).host, runtime.process);
+  } catch {
+    // The runtime has only fetch.
+  }
+  // Not enumerable, so that it cannot replace the client that a wrapper of fetch has for its proxy.
+  if (denoClient) Object.defineProperty(request, "client", { value: denoClient, writable: true });
+  try {
+    return await fetch(url, request);
+  } finally {
+    stopChecking?.();
+  }
+}
+
+/**
+ * Pings the connections that requests to a host take, until the returned function is called.
+ * @param {string} host
+ * @param {NodeJS.Process} node
+ */
+function checkSessionsTo(host, node) {
+  const channels = node.getBuiltinModule("node:diagnostics_channel"); // an import would break bundlers
+  /** @type {Socket | undefined} fetch reports it just before it creates a stream */
+  let socket;
+  const noteSocket = (/** @type {any} */ message) => {
+    socket = message.socket;
+  };
+  const check = (/** @type {any} */ { stream: { session }, headers }) => {
+    if (!socket || headers?.[":authority"] !== host) return;
+    if (session?.socket && session.socket.localPort === socket.localPort) destroyUnlessAlive(session, socket);
+  };
+  channels.subscribe(SENDING_HEADERS, noteSocket);
+  channels.subscribe(STREAM_CREATED, check);
+  return () => {
+    channels.unsubscribe(SENDING_HEADERS, noteSocket);
+    channels.unsubscribe(STREAM_CREATED, check);
+  };
+}
+
+/**
+ * Spares a connection that answers a ping, since the application's other requests may share it.
+ * @param {Http2Session} session
+ * @param {Socket} socket of the session, whose own destroy would wait for a full send buffer to drain
+ */
+function destroyUnlessAlive(session, socket) {
+  if (session.destroyed || sessionsAwaitingPing.has(session)) return;
+  sessionsAwaitingPing.add(session);
+  const timer = setTimeout(() => socket.destroy(new Error("no answer to a ping in time")), PING_TIMEOUT);
+  session.ping(() => {
+    clearTimeout(timer);
+    sessionsAwaitingPing.delete(session);
+  });
 }

@@ -10,6 +10,9 @@
 // An ended topic cannot be reused, so each further stream under an id is a new generation, in the
 // topic PREFIX/ID.N. N is the number of events in PREFIX/ID.generations, as its position tells.
 
+/** @import { Http2Session } from "node:http2" */
+/** @import { Socket } from "node:net" */
+
 const PART = 16_384; // UTF-16 code units in one event: as JSON, well below limits.event_bytes
 const SILENCE = 15_000; // ms that the relay may take to acknowledge an event
 const BATCH_EVENTS = 64; // in one request
@@ -68,19 +71,20 @@ export function createResumableStreamContext({
 const pause = (failures) => new Promise((done) => setTimeout(done, Math.random() * Math.min(200 * 2 ** failures, 5000)));
 
 // request returns the relay's answer. While that says "later", or does not come, it asks again. Any other refusal is an error, except the
-// statuses in also.
-async function request(url, options, ...also) {
+// statuses in also. followsTimeout says that an earlier response has fallen silent.
+async function request(url, { followsTimeout = false, ...options }, ...also) {
   for (let failures = 0; ; await pause(failures)) {
     const silent = new AbortController();
     const timer = setTimeout(() => silent.abort(new Error("the relay does not answer")), SILENCE);
     const signals = options.signal ? [options.signal, silent.signal] : [silent.signal];
     let trouble;
     try {
-      const response = await fetch(url, { ...options, signal: AbortSignal.any(signals) });
+      const response = await fetchOverLiveConnection(url, { ...options, signal: AbortSignal.any(signals) }, followsTimeout);
       if (response.ok || also.includes(response.status)) return response;
       trouble = new Error(`${response.status} ${await response.text()}`);
       if (!isPassing(response.status)) failures = ATTEMPTS;
     } catch (error) {
+      followsTimeout ||= silent.signal.aborted;
       const hasBadToken = /[\0\r\n]/.test(options.headers.Authorization ?? ""); // fetch would quote it
       trouble = hasBadToken ? new Error("the token has a line break or NUL") : error;
     } finally {
@@ -253,10 +257,11 @@ function read({ url, headers }, producerTimeout, skip = 0) {
       stop();
       reader.error(new Error(message));
     };
+    let followsTimeout = false;
     for (let place = "from=start", begun = false, failures = 0; ; ) {
       const attempt = new AbortController();
       const signal = AbortSignal.any([connection.signal, attempt.signal]);
-      const response = await request(`${url}?control=off&${place}`, { headers, signal });
+      const response = await request(`${url}?control=off&${place}`, { headers, signal, followsTimeout });
       if (response.status === 204) {
         if (!begun) return fail("the relay has erased this text");
         stop();
@@ -287,6 +292,7 @@ function read({ url, headers }, producerTimeout, skip = 0) {
       } catch {
         await pause(0); // the connection broke
       }
+      followsTimeout = attempt.signal.aborted;
       if (isEventStream(response)) continue;
       if (++failures > ATTEMPTS) return fail(notARelay(url, response).message);
       await pause(failures);
@@ -315,4 +321,82 @@ async function* linesOf(body) {
     rest = lines.pop();
     yield* lines;
   }
+}
+
+// ---- dead connections
+//
+// Over HTTP/2, a timeout resets only the stream, so a retry would take the same dead connection.
+// The publisher and resumable-stream both have this section, since each must work as a single file.
+
+const PING_TIMEOUT = 1500; // ms
+const SENDING_HEADERS = "undici:client:sendHeaders";
+const STREAM_CREATED = "http2.client.stream.created";
+
+/** @type {WeakSet<Http2Session>} */
+const sessionsAwaitingPing = new WeakSet();
+/** @type {object | undefined} */
+let denoClient;
+
+/**
+ * Calls fetch, and leaves a dead connection where the runtime offers a way. In Node, the request
+ * fails with such a connection, and the next one opens another through the same dispatcher.
+ * @param {string | URL} url
+ * @param {RequestInit} request
+ * @param {boolean} followsTimeout
+ */
+async function fetchOverLiveConnection(url, request, followsTimeout) {
+  const runtime = /** @type {any} */ (globalThis);
+  let stopChecking;
+  try {
+    if (followsTimeout && runtime.Deno) denoClient ??= runtime.Deno.createHttpClient({ http2: false });
+    else if (followsTimeout) stopChecking = checkSessionsTo(new URL(url).host, runtime.process);
+  } catch {
+    // The runtime has only fetch.
+  }
+  // Not enumerable, so that it cannot replace the client that a wrapper of fetch has for its proxy.
+  if (denoClient) Object.defineProperty(request, "client", { value: denoClient, writable: true });
+  try {
+    return await fetch(url, request);
+  } finally {
+    stopChecking?.();
+  }
+}
+
+/**
+ * Pings the connections that requests to a host take, until the returned function is called.
+ * @param {string} host
+ * @param {NodeJS.Process} node
+ */
+function checkSessionsTo(host, node) {
+  const channels = node.getBuiltinModule("node:diagnostics_channel"); // an import would break bundlers
+  /** @type {Socket | undefined} fetch reports it just before it creates a stream */
+  let socket;
+  const noteSocket = (/** @type {any} */ message) => {
+    socket = message.socket;
+  };
+  const check = (/** @type {any} */ { stream: { session }, headers }) => {
+    if (!socket || headers?.[":authority"] !== host) return;
+    if (session?.socket && session.socket.localPort === socket.localPort) destroyUnlessAlive(session, socket);
+  };
+  channels.subscribe(SENDING_HEADERS, noteSocket);
+  channels.subscribe(STREAM_CREATED, check);
+  return () => {
+    channels.unsubscribe(SENDING_HEADERS, noteSocket);
+    channels.unsubscribe(STREAM_CREATED, check);
+  };
+}
+
+/**
+ * Spares a connection that answers a ping, since the application's other requests may share it.
+ * @param {Http2Session} session
+ * @param {Socket} socket of the session, whose own destroy would wait for a full send buffer to drain
+ */
+function destroyUnlessAlive(session, socket) {
+  if (session.destroyed || sessionsAwaitingPing.has(session)) return;
+  sessionsAwaitingPing.add(session);
+  const timer = setTimeout(() => socket.destroy(new Error("no answer to a ping in time")), PING_TIMEOUT);
+  session.ping(() => {
+    clearTimeout(timer);
+    sessionsAwaitingPing.delete(session);
+  });
 }

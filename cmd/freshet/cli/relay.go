@@ -85,6 +85,8 @@ func (r *Relay) Client() (*http.Client, error) {
 	transport.TLSClientConfig = secure
 	transport.ForceAttemptHTTP2 = true // a TLS configuration of our own would turn it off
 	transport.ResponseHeaderTimeout = time.Minute
+	// A timeout resets only an HTTP/2 stream. Pings end a dead connection, well within the default of -patience.
+	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 10 * time.Second}
 	return &http.Client{Transport: transport}, nil
 }
 

@@ -37,6 +37,7 @@ var publisherSituations = map[string]func(*publishingService){
 		s.send()
 		s.wantSaid("not getting through.*time")
 	},
+	"silent connection over TLS": silentConnectionOverTLS,
 	"unknown CA": func(s *publishingService) {
 		server := httptest.NewUnstartedServer(http.NotFoundHandler())
 		server.Config.ErrorLog = log.New(io.Discard, "", 0)
