@@ -40,6 +40,7 @@ BUN         := bun@1.4.4
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 NATS        := github.com/nats-io/natscli/nats@v0.5.1
 NATS_MODULE := github.com/nats-io/nats-server/v2@v2.15.3
+NODE_LTS    := nodejs=26
 PEBBLE      := github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3
 PYLINTERS   := ruff=0.16.9 mypy=1.20.0
 STARLETTE   := sse-starlette=3.5.0 uvicorn
@@ -101,7 +102,7 @@ run: build ## run the demo: three relays, live matches and tickers, and a page (
 	@$(BIN)/freshet demo -relays 3 $(ARGS)
 
 # With the settings of "build", so that each package is compiled once.
-SHARED_BUILD := tools test alltests deploytests golint clients $(BIN)/testreport
+SHARED_BUILD := tools test alltests nodetests deploytests golint clients $(BIN)/testreport
 $(SHARED_BUILD): export CGO_ENABLED := 0
 $(SHARED_BUILD) racebuild quickrace race: export GOFLAGS := $(shell go env GOFLAGS) -trimpath
 # The tests of deploy spend more time compiling these libraries than running them, so inlining is off.
@@ -135,6 +136,16 @@ deploytests: build $(BIN)/testreport
 
 racebuild:
 	@CGO_ENABLED=1 go list -race -export -test ./... >/dev/null
+
+# Of the tables that all publishers share, only Node's rows run.
+NODE_TESTS := ^Test(Node|ResumableStream|ReferenceClientPasses|Script(Modules|Keys|Options|SurvivesFaults)$$)
+NODE_TESTS := $(NODE_TESTS)|^TestPublishersAgree$$/./^node$$|^Test(BatchingPublishers|PublishersLimitRetriesOf404)$$/^node$$
+
+.PHONY: nodetests
+nodetests: $(BIN)/testreport $(BIN)/node-lts/bin/node ## run the npm package's tests on Node 26, which micromamba installs
+	@[ -x $(BIN)/node-lts/bin/node ] || { echo "Node 26 is not in $(BIN)/node-lts; installing it needs micromamba"; exit 1; }
+	@PATH="$$PWD/$(BIN)/node-lts/bin:$$PATH" $(REPORT) $(GOTEST) -count 1 -run '$(NODE_TESTS)' \
+		./cmd/freshet/story ./cmd/freshet/internal/conform ./relay
 
 .PHONY: browsers
 browsers: NEEDS += firefox-esr:firefox-esr WebKitWebDriver:webkit2gtk-driver Xvfb:xvfb
@@ -247,7 +258,7 @@ tools:
 	@$(MAKE) --no-print-directory -j 3 downloads compiled
 
 .PHONY: downloads
-downloads: packages $(BIN)/servers/.unpacked $(BIN)/starlette/bin/uvicorn $(BIN)/pylinters/bin/ruff $(addsuffix /node_modules/.package-lock.json,.ci $(CLIENTS) $(EXAMPLES) $(ORIGINS))
+downloads: packages $(BIN)/servers/.unpacked $(BIN)/node-lts/bin/node $(BIN)/starlette/bin/uvicorn $(BIN)/pylinters/bin/ruff $(addsuffix /node_modules/.package-lock.json,.ci $(CLIENTS) $(EXAMPLES) $(ORIGINS))
 
 # "go list -export" compiles the tests without linking them.
 .PHONY: compiled
@@ -278,6 +289,12 @@ $(BIN)/starlette/bin/uvicorn: | $(BIN)/pylinters/bin/ruff
 	@! command -v micromamba >/dev/null || \
 		micromamba create -q -y -p "$$PWD/$(BIN)/starlette" --override-channels -c conda-forge $(STARLETTE) >/dev/null || \
 		echo "could not install sse-starlette"
+
+# Unlike Debian's Node, this one speaks HTTP/2 in fetch. It too waits for its turn at micromamba.
+$(BIN)/node-lts/bin/node: | $(BIN)/starlette/bin/uvicorn
+	@! command -v micromamba >/dev/null || \
+		micromamba create -q -y -p "$$PWD/$(BIN)/node-lts" --override-channels -c conda-forge $(NODE_LTS) >/dev/null || \
+		echo "could not install Node 26"
 
 # Debian lacks Ruff. Without micromamba, the linters on the PATH are used.
 $(BIN)/pylinters/bin/ruff:

@@ -63,6 +63,7 @@ test("a large state arrives whole, or is marked partial", async (t) => {
     const list = follow(t, "large");
     await until(() => list.state().size === 10000);
     assert.equal(list.state().partial, from > 0);
+    list.close(); // or the next would share its state, where Node has Web Locks
   }
 });
 
