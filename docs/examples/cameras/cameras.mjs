@@ -1,4 +1,5 @@
 // A publisher that works only while somebody watches; see docs/reference/audience.md.
+// For an https:// URL, see "HTTP/2 in Node" in docs/reference/publishers.md.
 
 const relay = "http://127.0.0.1:8080", token = "";
 

@@ -1,5 +1,5 @@
 // Publishes one event, and retries under one idempotency key. For a relay without -dev, add the header
-// "Authorization: Bearer TOKEN".
+// "Authorization: Bearer TOKEN". For an https:// URL, see "HTTP/2 in Node" in docs/reference/publishers.md.
 import { randomUUID } from "node:crypto";
 
 /**
