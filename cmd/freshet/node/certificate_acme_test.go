@@ -68,7 +68,7 @@ func startPebble(t *testing.T, validSeconds int) *pebble {
 		"tlsPort": %s, "httpPort": %s, "keyAlgorithm": "ecdsa", "retryAfter": {"authz": 1, "order": 1},
 		"profiles": {"default": {"validityPeriod": %d}}}}`, api, management, files.cert, files.key, port, port, validSeconds))
 	cmd := exec.Command("pebble", "-config", settings, "-dnsserver", startResolver(t))
-	cmd.Env = []string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0", "PEBBLE_AUTHZREUSE=0"}
+	cmd.Env = []string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=0", "PEBBLE_AUTHZREUSE=100"}
 	log := child.NewTranscript()
 	cmd.Stdout, cmd.Stderr = io.MultiWriter(log, t.Output()), t.Output()
 	if err := cmd.Start(); err != nil {

@@ -24,7 +24,10 @@ type handlerTransport http.HandlerFunc
 func (a handlerTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	a(w, req)
-	return w.Result(), req.Context().Err()
+	if err := req.Context().Err(); err != nil {
+		return nil, err
+	}
+	return w.Result(), nil
 }
 
 // start runs a Client for relay.test, whose CA answers orders with newOrder.

@@ -2,6 +2,7 @@ package acme
 
 import (
 	"cmp"
+	"errors"
 	"time"
 )
 
@@ -24,9 +25,12 @@ const (
 	persistentFailures = 800
 	persistentRetry    = 24 * time.Hour
 
-	// issueInterval keeps a relay whose clock is far ahead from ordering one certificate after another.
+	// issueInterval is the longest wait after errWasted.
 	issueInterval = 48 * time.Hour
 )
+
+// errWasted marks a failure after which the CA may count a certificate against its limit.
+var errWasted = errors.New("the order was finalized")
 
 // attempts is the record of a domain's recent orders. In a cluster it is shared and stored, as JSON.
 type attempts struct {
@@ -39,7 +43,7 @@ type attempts struct {
 	Count      int           `json:"count"`
 	Began      time.Time     `json:"began"`
 	Changed    time.Time     `json:"changed"`
-	RetryAfter time.Duration `json:"retry_after_ns,omitempty"` // as the CA has asked, from Changed
+	RetryAfter time.Duration `json:"retry_after_ns,omitempty"` // from Changed; no restart shortens it
 
 	// Challenge is the key authorization of the current attempt (RFC 8555, section 8.1). It is no secret.
 	Challenge string `json:"challenge,omitempty"`
@@ -74,14 +78,22 @@ func (a *attempts) begin(current *certificate) {
 	a.RetryAfter = 0
 }
 
-// end records an attempt's result.
-func (a *attempts) end(err error) {
+// end records an attempt's result. current is the certificate after it, and can be nil.
+func (a *attempts) end(current *certificate, err error) {
 	if err == nil {
 		a.Count = 0
 	}
 	a.Changed = time.Now()
-	a.RetryAfter = retryAfter(err)
 	a.Challenge = ""
+	switch {
+	case !errors.Is(err, errWasted):
+		a.RetryAfter = min(retryAfter(err), maxRetryAfter)
+	case current == nil:
+		a.RetryAfter = maxRetry
+	default:
+		left := time.Until(current.Leaf.NotAfter).Abs() // negative if the clock is far ahead
+		a.RetryAfter = min(left/4, issueInterval)
+	}
 }
 
 // retryAt returns the earliest time for the next attempt, at a relay that has been ready since readyAt.
@@ -100,7 +112,7 @@ func (a attempts) retryAt(current *certificate, readyAt time.Time) time.Time {
 	} else if hasRestarted {
 		wait = min(wait, retryAfterRestart)
 	}
-	return a.Changed.Add(max(wait, min(a.RetryAfter, maxRetryAfter)))
+	return a.Changed.Add(max(wait, min(a.RetryAfter, issueInterval)))
 }
 
 // doubled returns first after it was doubled so many times, up to limit.

@@ -21,10 +21,13 @@ import (
 )
 
 const (
-	requestTimeout = time.Minute
-	maxResponse    = 1 << 20 // bytes; a certificate chain has a few thousand
-	maxErrorText   = 1000    // bytes; the library quotes a proxy's whole error page
-	maxCommonName  = 64      // RFC 5280, appendix A.1
+	requestTimeout    = time.Minute
+	deactivateTimeout = 10 * time.Second
+	firstCollect      = time.Second // then it doubles, up to requestTimeout
+
+	maxResponse   = 1 << 20 // bytes; a certificate chain has a few thousand
+	maxErrorText  = 1000    // bytes; the library quotes a proxy's whole error page
+	maxCommonName = 64      // RFC 5280, appendix A.1
 )
 
 // An authority is the CA, and this relay's account there.
@@ -74,6 +77,7 @@ func (a *authority) RoundTrip(req *http.Request) (*http.Response, error) {
 type session struct {
 	authority *authority
 	client    *acme.Client
+	validated []string // the URLs of its authorizations that have passed tls-alpn-01
 }
 
 // connect reads the CA's directory.
@@ -91,7 +95,7 @@ func (a *authority) connect(ctx context.Context) (*session, error) {
 	if directory.OrderURL == "" {
 		return nil, errors.New("tls.acme.url is not the directory of an ACME server (RFC 8555)")
 	}
-	return &session{a, client}, nil
+	return &session{authority: a, client: client}, nil
 }
 
 // order obtains a certificate for a name and a key. When prepare returns, the relays must respond to the challenge.
@@ -157,10 +161,17 @@ func (a *authority) forgetAccount() {
 // authorize passes an authorization's challenge, unless the CA remembers an earlier validation.
 func (s *session) authorize(ctx context.Context, location string, prepare func(keyAuthorization string)) error {
 	authorization, err := s.client.GetAuthorization(ctx, location)
-	if err != nil || authorization.Status != acme.StatusPending {
+	if err != nil {
 		return err
 	}
 	i := slices.IndexFunc(authorization.Challenges, func(c *acme.Challenge) bool { return c.Type == "tls-alpn-01" })
+	if authorization.Status != acme.StatusPending {
+		// One that was granted in another way may be the only way to a certificate, so it stays.
+		if i >= 0 && authorization.Challenges[i].Status == acme.StatusValid {
+			s.validated = append(s.validated, location)
+		}
+		return nil
+	}
 	if i < 0 {
 		return errors.New("the CA does not offer the challenge tls-alpn-01")
 	}
@@ -177,7 +188,23 @@ func (s *session) authorize(ctx context.Context, location string, prepare func(k
 	if _, ok := errors.AsType[*acme.AuthorizationError](err); ok {
 		return fmt.Errorf("unable to satisfy the challenge; port 443 of the domain must reach listen.public: %w", err)
 	}
+	if err == nil {
+		s.validated = append(s.validated, location)
+	}
 	return err
+}
+
+// deactivate makes the CA forget the session's validations (RFC 8555, section 7.5.2). Otherwise a leaked
+// account key would obtain certificates for weeks, without a challenge.
+func (s *session) deactivate(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, deactivateTimeout)
+	defer cancel()
+	for _, location := range s.validated {
+		if err := s.client.RevokeAuthorization(ctx, location); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *session) finalize(ctx context.Context, order *acme.Order, name string, key *ecdsa.PrivateKey) (*certificate, error) {
@@ -191,6 +218,9 @@ func (s *session) finalize(ctx context.Context, order *acme.Order, name string, 
 	}
 	chain, _, err := s.client.CreateCertFromOrder(ctx, order, request, true)
 	if err != nil {
+		chain, err = s.collect(ctx, order.URI, err)
+	}
+	if err != nil {
 		return nil, err
 	}
 	text, err := encodePEM(key, chain)
@@ -198,6 +228,31 @@ func (s *session) finalize(ctx context.Context, order *acme.Order, name string, 
 		return nil, err
 	}
 	return parseCertificate(text, name)
+}
+
+// collect waits for the certificate of an order whose finalization has failed with cause. The CA may have
+// issued it anyway, and allows only a few each week.
+func (s *session) collect(ctx context.Context, location string, cause error) ([][]byte, error) {
+	for tries := 0; ctx.Err() == nil; tries++ {
+		order, err := s.client.GetOrder(ctx, location)
+		refusal, isRefused := errors.AsType[*acme.Error](err)
+		switch {
+		case isRefused && refusal.StatusCode < http.StatusInternalServerError:
+			return nil, cause
+		case err != nil, order.Status == acme.StatusProcessing:
+		case order.Status != acme.StatusValid:
+			return nil, cause
+		default:
+			if chain, err := s.client.FetchCert(ctx, order.CertURL, true); err == nil {
+				return chain, nil
+			}
+		}
+		sleep(ctx, doubled(firstCollect, tries, requestTimeout), nil)
+	}
+	if errors.Is(ctx.Err(), context.Canceled) { // the relay is stopping, and the next order is likely to work
+		return nil, cause
+	}
+	return nil, fmt.Errorf("%w, but its certificate did not arrive: %s", errWasted, describe(cause))
 }
 
 // backoff repeats a request a few times after a stale nonce or a server error. At a rate limit the

@@ -2,6 +2,7 @@ package acme
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/sha256"
@@ -56,6 +57,7 @@ type fakeCA struct {
 	backdating         time.Duration
 	validationTime     time.Duration
 	failsValidations   bool
+	failing            string // the kind of request that gets 503
 	accounts           map[string]bool
 	orders             map[string]*fakeOrder
 	issued             []*ecdsa.PublicKey
@@ -85,9 +87,9 @@ func (ca *fakeCA) with(change func()) {
 
 // A fakeRequest has the members of a JWS's header and payload.
 type fakeRequest struct {
-	JWK         json.RawMessage
-	KID, CSR    string
-	Identifiers []struct{ Value string }
+	JWK              json.RawMessage
+	KID, CSR, Status string
+	Identifiers      []struct{ Value string }
 }
 
 func decodeRequest(req *http.Request) (r fakeRequest) {
@@ -110,6 +112,8 @@ func (ca *fakeCA) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	kind, id, _ := strings.Cut(req.URL.Path[1:], "/")
 	o := ca.orders[id]
 	switch kind {
+	case ca.failing:
+		w.WriteHeader(http.StatusServiceUnavailable)
 	case "dir":
 		fmt.Fprint(w, `{"newNonce": "https://ca.test/nonce", "newAccount": "https://ca.test/account", "newOrder": "https://ca.test/new"}`)
 	case "account":
@@ -133,6 +137,7 @@ func (ca *fakeCA) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprintf(w, `{"status": "pending", "authorizations": ["https://ca.test/authz/%s"]}`, id)
 	case "authz":
+		o.status = cmp.Or(r.Status, o.status)
 		status := o.status
 		if time.Now().Before(o.validatedAt) {
 			status = "pending"
@@ -147,7 +152,11 @@ func (ca *fakeCA) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 		fmt.Fprint(w, `{}`)
 	case "order":
-		fmt.Fprintf(w, `{"status": "ready", "finalize": "https://ca.test/finalize/%s"}`, id)
+		status := "ready"
+		if o.chain != nil {
+			status = "valid"
+		}
+		fmt.Fprintf(w, `{"status": %q, "finalize": "https://ca.test/finalize/%s", "certificate": "https://ca.test/chain/%[2]s"}`, status, id)
 	case "finalize":
 		key := must(x509.ParseCertificateRequest(must(base64.RawURLEncoding.DecodeString(r.CSR)))).PublicKey
 		ca.issued = append(ca.issued, key.(*ecdsa.PublicKey))

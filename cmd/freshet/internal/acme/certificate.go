@@ -16,7 +16,10 @@ import (
 	"time"
 )
 
-const maxWindow = 30 * 24 * time.Hour
+const (
+	maxWindow = 30 * 24 * time.Hour
+	maxSkew   = time.Hour // between this host and the CA
+)
 
 // A certificate is a domain's chain with its key. It is immutable.
 type certificate struct {
@@ -59,6 +62,9 @@ func encodePEM(key *ecdsa.PrivateKey, chain [][]byte) ([]byte, error) {
 }
 
 func (c *certificate) hasExpired() bool { return time.Now().After(c.Leaf.NotAfter) }
+
+// isFromFuture reports whether c begins so late that no new certificate would replace it.
+func (c *certificate) isFromFuture() bool { return time.Until(c.Leaf.NotBefore) > maxSkew }
 
 // replaces reports whether c is preferred to old, which can be nil. The time of issue decides, since
 // the successor of a leaked key can have a shorter lifetime.

@@ -87,7 +87,7 @@ func (d *domain) mergeAttempts(theirs attempts) {
 }
 
 // record changes the attempts, and returns when the relays that respond have the change.
-func (d *domain) record(ctx context.Context, change func(*attempts)) {
+func (d *domain) record(ctx context.Context, change func(*attempts)) round {
 	own := d.client.relayName()
 	d.mu.Lock()
 	next := d.attempts
@@ -96,7 +96,7 @@ func (d *domain) record(ctx context.Context, change func(*attempts)) {
 	next.Relay = own
 	d.setAttempts(next)
 	d.mu.Unlock()
-	d.exchangeWithAll(ctx)
+	return d.exchangeWithAll(ctx)
 }
 
 // setAttempts needs mu.

@@ -14,8 +14,8 @@ const (
 	maxSleep     = time.Minute // timers do not follow the wall clock through a suspend or a correction
 
 	maxTurn = 2 * time.Second // between two relays that could order
-	// silentRounds is how often an order is postponed for a relay that is in view and does not respond.
-	// That relay may have a certificate or a claim.
+	// silentRounds is how often an order waits for a relay that is in view and does not respond.
+	// That relay may have a certificate or a claim, or may get the challenge.
 	silentRounds = 3
 )
 
@@ -23,9 +23,9 @@ const (
 type renewal struct {
 	*domain
 	readyAt   time.Time
-	unreached attempts  // of this relay to reach the CA. They use up no limit, and delay no other relay
-	restUntil time.Time // after the CA has issued a certificate to this relay
-	postponed int       // how often in a row the order was left to other relays
+	unreached attempts // of this relay to reach the CA. They use up no limit, and delay no other relay
+	postponed int      // how often in a row the order was left to other relays
+	silences  int      // how many of the last postponements were only for a silent relay
 	warnedAt  time.Time
 }
 
@@ -39,11 +39,12 @@ func (d *domain) maintain(ctx context.Context) {
 		}
 	}
 	r := renewal{domain: d, readyAt: time.Now()}
+	r.logInheritedWait()
 	for ctx.Err() == nil {
 		r.warnIfOverdue()
 		wait := r.untilDue()
 		if wait > 0 {
-			r.postponed = 0
+			r.postponed, r.silences = 0, 0
 			sleep(ctx, min(wait, maxSleep), d.wakeMaintain)
 			continue
 		}
@@ -70,7 +71,8 @@ func (r *renewal) attempt(ctx context.Context) error {
 	}
 	current, _ := r.state()
 	r.unreached.begin(current)
-	r.unreached.end(err)
+	r.unreached.end(current, err)
+	r.unreached.Count = min(r.unreached.Count, persistentFailures-1) // these pause no account
 	if err != nil {
 		return err
 	}
@@ -78,10 +80,7 @@ func (r *renewal) attempt(ctx context.Context) error {
 	// The answers bring the other relays' claims, certificates and attempts.
 	r.setClaim(true)
 	defer r.setClaim(false)
-	others := r.exchangeWithAll(ctx)
-	awaitsSilent := others.hasSilent && r.postponed < silentRounds
-	if others.hasClaim || awaitsSilent {
-		r.postponed++
+	if r.yieldTo(r.exchangeWithAll(ctx)) {
 		return nil
 	}
 	if r.untilDue() > 0 || ctx.Err() != nil {
@@ -90,8 +89,36 @@ func (r *renewal) attempt(ctx context.Context) error {
 
 	r.record(ctx, func(a *attempts) { a.begin(current) })
 	err = r.order(ctx, session, current)
-	r.record(ctx, func(a *attempts) { a.end(err) })
+	current, _ = r.state()
+	r.record(ctx, func(a *attempts) { a.end(current, err) })
+	if err := session.deactivate(ctx); err != nil && ctx.Err() == nil {
+		r.log.Info("ACME authorization not deactivated", "error", describe(err))
+	}
 	return err
+}
+
+// yieldTo reports whether the order is postponed for another relay, and counts that.
+func (r *renewal) yieldTo(others round) bool {
+	switch {
+	case others.hasClaim:
+		r.silences = 0
+	case others.hasSilent && r.silences < silentRounds:
+		r.silences++
+	default:
+		return false
+	}
+	r.postponed++
+	return true
+}
+
+// shareChallenge gives all relays the challenge. The CA validates from several places, so one relay
+// without it can fail the order.
+func (r *renewal) shareChallenge(ctx context.Context, keyAuthorization string) {
+	others := r.record(ctx, func(a *attempts) { a.Challenge = keyAuthorization })
+	for i := r.silences; others.hasSilent && i < silentRounds; i++ {
+		sleep(ctx, firstExchangeRetry, nil)
+		others = r.exchangeWithAll(ctx)
+	}
 }
 
 // order obtains and installs the successor of current, which can be nil.
@@ -102,24 +129,24 @@ func (r *renewal) order(ctx context.Context, s *session, current *certificate) e
 	if err != nil {
 		return err
 	}
-	issued, err := s.order(ctx, r.name, key, func(keyAuthorization string) {
-		r.record(ctx, func(a *attempts) { a.Challenge = keyAuthorization })
-	})
+	issued, err := s.order(ctx, r.name, key, func(keyAuthorization string) { r.shareChallenge(ctx, keyAuthorization) })
 	if err != nil {
 		return err
 	}
-	r.restUntil = time.Now().Add(min(issued.window(), issueInterval))
-	if issued.hasExpired() {
-		return fmt.Errorf("the new certificate expired at %v: check this host's clock", issued.Leaf.NotAfter)
-	}
 	r.install(issued, "the CA")
+	current, _ = r.state()
+	if time.Now().After(current.renewAt()) {
+		return fmt.Errorf("%w, but a renewal is still due: check this host's clock", errWasted)
+	}
 	return nil
 }
 
 // keyAfter returns the key for the next certificate. A cluster takes a new one, since former members
-// have the old key. A single relay keeps its key, which clients may have pinned.
+// have the old key. A single relay keeps its key, which clients may have pinned, unless it has started
+// with an expired certificate: the CA may have blocked that key.
 func (r *renewal) keyAfter(current *certificate) (*ecdsa.PrivateKey, error) {
-	if current != nil && r.client.Cluster == nil {
+	wasValidAtStart := current != nil && current.Leaf.NotAfter.After(r.readyAt)
+	if wasValidAtStart && r.client.Cluster == nil {
 		return current.key, nil
 	}
 	return newKey()
@@ -132,7 +159,6 @@ func (r *renewal) untilDue() time.Duration {
 		current.renewAt(),
 		shared.retryAt(current, r.readyAt),
 		r.unreached.retryAt(current, r.readyAt),
-		r.restUntil,
 	}
 	return max(time.Until(slices.MaxFunc(earliest, time.Time.Compare)), 0)
 }
@@ -156,5 +182,14 @@ func (r *renewal) warnIfOverdue() {
 	if current.isOverdue() && time.Since(r.warnedAt) >= time.Hour {
 		r.warnedAt = time.Now()
 		r.log.Error("ACME certificate not renewed in time", "expires", current.Leaf.NotAfter)
+	}
+}
+
+// logInheritedWait says why a relay that has just started does not order.
+func (r *renewal) logInheritedWait() {
+	current, shared := r.state()
+	wait := r.untilDue().Round(time.Second)
+	if wait > 0 && time.Now().After(current.renewAt()) {
+		r.log.Info("ACME order delayed by earlier failures", "retry_in", wait, "last_attempt_by", shared.Relay)
 	}
 }

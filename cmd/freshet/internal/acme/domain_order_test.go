@@ -3,6 +3,7 @@ package acme
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -30,6 +31,9 @@ func TestOneOrderForEachRenewal(t *testing.T) {
 				s.wantCurrent(relays...)
 				s.wantOrders(2)
 				s.wantLogged("ERROR", 0)
+				if got := s.ca.orders["0"].status; got != "deactivated" {
+					s.Errorf("the authorization is %s", got)
+				}
 				if isKept := s.ca.issued[0].Equal(s.ca.issued[1]); isKept != s.isSingle {
 					s.Errorf("the key was kept: %v", isKept)
 				}
@@ -78,11 +82,16 @@ func TestSimultaneousClaims(t *testing.T) {
 func TestSlowOrderKeepsItsClaim(t *testing.T) {
 	play(t, func(s *stage) {
 		s.ca.validationTime = 8 * time.Minute
-		s.start(three...)
+		var isDropped atomic.Bool
+		s.drops = func(own Status) bool {
+			isLate := own.Attempts.Count > 0 && time.Since(own.Attempts.Began) > 5*time.Minute
+			return isLate && !isDropped.Swap(true)
+		}
+		s.start("a", "b")
 		time.Sleep(9 * time.Minute)
-		s.wantCurrent(three...)
+		s.wantCurrent("a", "b")
 		s.wantOrders(1)
-		if got := s.exchanges.Load(); got > 100 {
+		if got := s.exchanges.Load(); got > 40 {
 			s.Errorf("%d exchanges", got)
 		}
 	})
@@ -203,11 +212,16 @@ func TestCAIsDownAndLosesItsAccounts(t *testing.T) {
 func TestWrongClockDoesNotUseUpCertificates(t *testing.T) {
 	for _, days := range []time.Duration{70, 100} {
 		play(t, func(s *stage) {
-			s.isSingle = true
 			s.ca.lifetime, s.ca.backdating = 90*24*time.Hour, days*24*time.Hour
-			s.start("a")
-			time.Sleep(34 * time.Hour)
+			for range 3 {
+				s.start(three...)
+				time.Sleep(5 * time.Minute)
+				s.stop(three...)
+				time.Sleep(17 * time.Hour)
+			}
 			s.wantOrders(1)
+			s.wantLogged("clock", 1)
+			s.wantLogged("delayed by earlier failures", 6)
 		})
 	}
 }
@@ -218,7 +232,7 @@ func TestYearsOfFailuresDoNotPauseTheAccount(t *testing.T) {
 		var a attempts
 		for began := time.Now(); time.Since(began) < days*24*time.Hour; {
 			a.begin(nil)
-			a.end(errors.New("invalid"))
+			a.end(nil, errors.New("invalid"))
 			time.Sleep(time.Until(a.retryAt(nil, began)))
 		}
 		if a.Count < days || a.Count > 1152+days {
@@ -244,4 +258,66 @@ func TestAttemptsFromTheFutureExpire(t *testing.T) {
 		time.Sleep(retryAfterRestart + time.Minute)
 		s.wantCurrent("a")
 	})
+}
+
+func TestLostChallengeIsSentAgain(t *testing.T) {
+	play(t, func(s *stage) {
+		var isDropped atomic.Bool
+		s.drops = func(own Status) bool { return own.Attempts.Challenge != "" && !isDropped.Swap(true) }
+		s.start(three...)
+		time.Sleep(time.Minute)
+		s.wantCurrent(three...)
+		s.wantOrders(1)
+	})
+}
+
+func TestFailureAroundFinalization(t *testing.T) {
+	for _, c := range []struct {
+		failing          string
+		outage, recovery time.Duration
+		orders           int
+	}{
+		{"finalize", time.Minute, 2 * time.Minute, 2},
+		{"chain", 5 * time.Minute, 2 * time.Minute, 1},
+		{"chain", time.Hour, 11 * time.Minute, 2},
+	} {
+		play(t, func(s *stage) {
+			s.isSingle, s.ca.failing = true, c.failing
+			s.start("a")
+			time.Sleep(c.outage)
+			s.ca.with(func() { s.ca.failing = "" })
+			time.Sleep(c.recovery)
+			s.wantCurrent("a")
+			s.wantOrders(c.orders)
+		})
+	}
+}
+
+func TestOrderSoonAfterALongOutage(t *testing.T) {
+	play(t, func(s *stage) {
+		s.isSingle = true
+		s.put("a", testName, issue(testName, 0, time.Hour))
+		s.set(noRoute, "a")
+		s.start("a")
+		time.Sleep(50 * time.Hour)
+		s.set(none, "a")
+		time.Sleep(5 * time.Minute)
+		s.wantCurrent("a")
+	})
+}
+
+func TestInvalidStoredCertificateGetsANewKey(t *testing.T) {
+	for _, age := range []time.Duration{2 * time.Hour, -2 * time.Hour} {
+		play(t, func(s *stage) {
+			s.isSingle = true
+			stored := must(parseCertificate(issue(testName, age, time.Hour), testName))
+			s.put("a", testName, stored.text)
+			s.start("a")
+			time.Sleep(time.Minute)
+			s.wantOrders(1)
+			if stored.key.PublicKey.Equal(s.ca.issued[0]) {
+				s.Error("the key was kept")
+			}
+		})
+	}
 }

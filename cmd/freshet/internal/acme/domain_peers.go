@@ -15,9 +15,6 @@ const (
 	// exchangeInterval matters only to a relay that the ordering relay cannot reach.
 	exchangeInterval                     = 10 * time.Minute
 	firstExchangeRetry, maxExchangeRetry = time.Second, time.Minute
-
-	// maxSkew is how far in the future an adopted certificate may begin. A later one would never be replaced.
-	maxSkew = time.Hour
 )
 
 // A Cluster is this relay's membership. Its connections must be authenticated and encrypted.
@@ -184,7 +181,7 @@ func (d *domain) adopt(relay string, answer *Answer) {
 	switch {
 	case err != nil:
 		d.log.Warn("ACME certificate not adopted", "peer", relay, "error", err)
-	case time.Until(theirs.Leaf.NotBefore) > maxSkew:
+	case theirs.isFromFuture():
 		d.log.Warn("ACME certificate not adopted", "peer", relay, "error", "it is not valid yet: check this host's clock")
 	case !theirs.hasExpired():
 		d.install(theirs, relay)

@@ -123,7 +123,7 @@ func FuzzAnswer(f *testing.F) {
 		_ = json.Unmarshal(record, &answer.Attempts)
 		d := idleClient(testURL).domains[0]
 		d.adopt("b", &answer)
-		if wait := time.Until(d.attempts.retryAt(d.current, time.Time{})); wait > 24*time.Hour {
+		if wait := time.Until(d.attempts.retryAt(d.current, time.Time{})); wait > issueInterval {
 			t.Errorf("the next attempt is in %v", wait)
 		}
 		if key, err := parseAccountKey(text); key == nil && err == nil {

@@ -131,7 +131,7 @@ func parseAccountKey(text []byte) (crypto.Signer, error) {
 // load takes what is newer in the folder. A damaged file counts as missing, and will be replaced.
 func (d *domain) load() {
 	text, _ := d.client.folder.read(d.name)
-	if stored, err := parseCertificate(text, d.name); err == nil {
+	if stored, err := parseCertificate(text, d.name); err == nil && !stored.isFromFuture() {
 		d.install(stored, "tls.acme.dir")
 	}
 	if d.client.Cluster == nil {

@@ -31,6 +31,7 @@ type stage struct {
 	dirs      map[string]string
 	isSingle  bool
 	exchanges atomic.Int64
+	drops     func(Status) bool // which exchanges fail; nil = none
 
 	mu      sync.Mutex
 	running map[string]*relay
@@ -185,7 +186,8 @@ func (r *relay) Exchange(ctx context.Context, name string, own Status) (*Answer,
 	defer sleep(ctx, latency, nil)
 	_, near := r.stage.find(r.name)
 	other, far := r.stage.find(name)
-	if other == nil || near.stopsExchanges() || far.stopsExchanges() || ctx.Err() != nil {
+	isDropped := r.stage.drops != nil && r.stage.drops(own)
+	if isDropped || other == nil || near.stopsExchanges() || far.stopsExchanges() || ctx.Err() != nil {
 		sleep(ctx, time.Second, nil)
 		return nil, errors.New("timeout")
 	}
