@@ -207,3 +207,21 @@ func TestIdleAddressesAreBounded(t *testing.T) {
 		t.Errorf("%d addresses are kept, want %d", len(l.addresses), mostAddresses)
 	}
 }
+
+// A request's second question comes after its address has left the line, as after a fetch of keys.
+func TestAddressReturnsWithALateQuestion(t *testing.T) {
+	playLine(t, 0, func(s *lineScript) {
+		ask := func(topic string) {
+			r := s.request(Read, topic, "", "Cookie: a")
+			r.Client, r.Context = netip.AddrFrom4([4]byte{192, 0, 2, 1}), s.t.Context()
+			s.later(r, &s.verdicts)
+		}
+		ask("first")
+		s.want("a")
+		s.arrive(0, "-", 1)
+		ask("second")
+		s.arrive(2, "x", 1)()
+		s.arrive(1, "b", 1)
+		s.want("-ab")
+	})
+}
