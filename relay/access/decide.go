@@ -73,11 +73,16 @@ func no(a Answer, why Reason, detail string) Verdict {
 // must not block either. The caller must limit how many clients wait for an answer.
 func (a *Authorizer) Decide(r Request) (v Verdict, ask func(answer func(Verdict))) {
 	rs := a.rules.Load()
+	fetches := rs.keys.fetchCount()
 	v = rs.judge(&r)
-	if v.Reason != unknownKey && v.Reason != noKeys || !rs.keys.mayFetch() {
-		return rs.conclude(&r, v)
+	lacksKey := v.Reason == unknownKey || v.Reason == noKeys
+	if lacksKey && rs.keys.mayFetch() {
+		return v, rs.fetchKeysFor(r) // the key may be new
 	}
-	return v, rs.fetchKeysFor(r) // the key may be new
+	if lacksKey && rs.keys.fetchCount() != fetches { // the key may have just arrived
+		v = rs.judge(&r)
+	}
+	return rs.conclude(&r, v)
 }
 
 // fetchKeysFor returns a function that fetches the keys and decides again. It takes a copy,

@@ -35,6 +35,8 @@ type keys struct {
 	metrics    *metrics
 	log        *slog.Logger
 
+	fetches atomic.Uint64 // that have ended; it grows before fetching is cleared
+
 	// mu guards what follows
 	mu       sync.Mutex
 	signers  []*signer   // with public keys

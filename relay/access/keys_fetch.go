@@ -24,6 +24,14 @@ func (k *keys) mayFetch() bool {
 	return k.url != "" && (k.fetching || time.Since(k.began) >= fetchAgain)
 }
 
+// fetchCount returns how many fetches have ended. k can be nil.
+func (k *keys) fetchCount() uint64 {
+	if k == nil {
+		return 0
+	}
+	return k.fetches.Load()
+}
+
 // hasFailed reports whether the last fetch has failed, so that the key server may have further keys.
 func (k *keys) hasFailed() bool {
 	k.mu.Lock()
@@ -66,6 +74,7 @@ func (k *keys) get(ctx context.Context) {
 	}
 	lost := len(k.signers) > 0 && now.Sub(k.fetched) > keepKeys
 	waiting := k.waiting
+	k.fetches.Add(1)
 	k.fetching, k.waiting = false, nil
 	k.mu.Unlock()
 	switch {
