@@ -179,3 +179,13 @@ func TestACMEReportsFailedValidation(t *testing.T) {
 		t.Error("a missing certificate raises no alert")
 	}
 }
+
+func TestACMENeedsAWritableFolder(t *testing.T) {
+	c := config.Default()
+	c.Listen.Public, c.Listen.Plain, c.Listen.Admin = "127.0.0.1:0", "", ""
+	c.TLS.ACME = config.ACME{Domains: []string{"relay.test"}, Dir: "/dev/null", URL: "https://ca.test"}
+	_, err := Open(c, Options{Log: slog.New(slog.DiscardHandler)})
+	if err == nil || !strings.Contains(err.Error(), "tls.acme.dir /dev/null") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -118,3 +118,14 @@ func TestFilesReplaceAnExpiredACMECertificate(t *testing.T) {
 		})
 	}
 }
+
+func TestRelayStartsWithAnExpiredCertificate(t *testing.T) {
+	t.Parallel()
+	file := agedCertificate(t, "relay.test", 90*day, -day)
+	c := config.Default()
+	c.Listen.Public, c.Listen.Plain, c.Listen.Admin = "127.0.0.1:0", "", ""
+	c.TLS.Cert, c.TLS.Key = file, file
+	log := child.NewTranscript()
+	<-startNodeWith(t, c, Options{Log: slog.New(slog.NewTextHandler(log, nil))}).ready
+	waitUntil(t, "the expiry is logged", func() bool { return strings.Contains(log.String(), file+" expired") })
+}

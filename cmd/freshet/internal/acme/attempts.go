@@ -25,12 +25,15 @@ const (
 	persistentFailures = 800
 	persistentRetry    = 24 * time.Hour
 
-	// issueInterval is the longest wait after errWasted.
+	// issueInterval is the longest wait after a certificate was wasted.
 	issueInterval = 48 * time.Hour
 )
 
-// errWasted marks a failure after which the CA may count a certificate against its limit.
-var errWasted = errors.New("the order was finalized")
+// After these failures, the CA may count a certificate against its limit.
+var (
+	errUndelivered = errors.New("the order was finalized, but its certificate did not arrive")
+	errStillDue    = errors.New("the new certificate is already due for renewal: check this host's clock")
+)
 
 // attempts is the record of a domain's recent orders. In a cluster it is shared and stored, as JSON.
 type attempts struct {
@@ -86,13 +89,13 @@ func (a *attempts) end(current *certificate, err error) {
 	a.Changed = time.Now()
 	a.Challenge = ""
 	switch {
-	case !errors.Is(err, errWasted):
-		a.RetryAfter = min(retryAfter(err), maxRetryAfter)
-	case current == nil:
-		a.RetryAfter = maxRetry
-	default:
+	case errors.Is(err, errUndelivered) && (current == nil || current.hasExpired()):
+		a.RetryAfter = min(current.window(), maxRetry)
+	case errors.Is(err, errUndelivered), errors.Is(err, errStillDue):
 		left := time.Until(current.Leaf.NotAfter).Abs() // negative if the clock is far ahead
 		a.RetryAfter = min(left/4, issueInterval)
+	default:
+		a.RetryAfter = min(retryAfter(err), maxRetryAfter)
 	}
 }
 

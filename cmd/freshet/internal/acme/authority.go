@@ -237,6 +237,7 @@ func (s *session) collect(ctx context.Context, location string, cause error) ([]
 		order, err := s.client.GetOrder(ctx, location)
 		refusal, isRefused := errors.AsType[*acme.Error](err)
 		switch {
+		case isRefused && refusal.StatusCode == http.StatusTooManyRequests:
 		case isRefused && refusal.StatusCode < http.StatusInternalServerError:
 			return nil, cause
 		case err != nil, order.Status == acme.StatusProcessing:
@@ -252,7 +253,7 @@ func (s *session) collect(ctx context.Context, location string, cause error) ([]
 	if errors.Is(ctx.Err(), context.Canceled) { // the relay is stopping, and the next order is likely to work
 		return nil, cause
 	}
-	return nil, fmt.Errorf("%w, but its certificate did not arrive: %s", errWasted, describe(cause))
+	return nil, fmt.Errorf("%w: %s", errUndelivered, describe(cause))
 }
 
 // backoff repeats a request a few times after a stale nonce or a server error. At a rate limit the

@@ -62,6 +62,7 @@ type fakeCA struct {
 	orders             map[string]*fakeOrder
 	issued             []*ecdsa.PublicKey
 	failures, newUsers *rate.Limiter
+	contacts           []string
 	exceeded           []string
 }
 
@@ -89,6 +90,7 @@ func (ca *fakeCA) with(change func()) {
 type fakeRequest struct {
 	JWK              json.RawMessage
 	KID, CSR, Status string
+	Contact          []string
 	Identifiers      []struct{ Value string }
 }
 
@@ -122,6 +124,7 @@ func (ca *fakeCA) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		w.Header().Set("Location", thumbprint)
 		if !ca.accounts[thumbprint] {
 			ca.accounts[thumbprint] = true
+			ca.contacts = append(ca.contacts, r.Contact...)
 			ca.spend(ca.newUsers, "accounts")
 			w.WriteHeader(http.StatusCreated)
 		}

@@ -3,7 +3,6 @@ package acme
 import (
 	"context"
 	"crypto/ecdsa"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -136,7 +135,7 @@ func (r *renewal) order(ctx context.Context, s *session, current *certificate) e
 	r.install(issued, "the CA")
 	current, _ = r.state()
 	if time.Now().After(current.renewAt()) {
-		return fmt.Errorf("%w, but a renewal is still due: check this host's clock", errWasted)
+		return errStillDue
 	}
 	return nil
 }

@@ -59,6 +59,9 @@ func TestManyRelaysAndDomains(t *testing.T) {
 		if got := len(s.ca.accounts); got != 1 {
 			s.Errorf("%d accounts", got)
 		}
+		if got := fmt.Sprint(s.ca.contacts); got != "[mailto:ops@relay.test]" {
+			s.Errorf("the contacts are %s", got)
+		}
 	})
 }
 
@@ -124,6 +127,7 @@ func TestOrderingRelayDies(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		s.wantOrders(1)
 		s.stop("a")
+		s.wantLogged("ERROR", 0)
 		time.Sleep(firstRetry + 10*time.Second)
 		s.wantCurrent("b", "c")
 		s.wantOrders(2)
@@ -283,6 +287,7 @@ func TestFailureAroundFinalization(t *testing.T) {
 	} {
 		play(t, func(s *stage) {
 			s.isSingle, s.ca.failing = true, c.failing
+			s.put("a", testName, issue(testName, 100*24*time.Hour, 90*24*time.Hour))
 			s.start("a")
 			time.Sleep(c.outage)
 			s.ca.with(func() { s.ca.failing = "" })

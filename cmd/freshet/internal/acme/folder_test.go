@@ -86,3 +86,16 @@ func TestFailedStoreIsRetried(t *testing.T) {
 		}
 	})
 }
+
+func TestDeletedFolderStaysDeletedAtAStop(t *testing.T) {
+	play(t, func(s *stage) {
+		s.isSingle = true
+		s.start("a")
+		time.Sleep(time.Minute)
+		os.RemoveAll(s.dirs["a"])
+		s.stop("a")
+		s.start("a")
+		time.Sleep(time.Minute)
+		s.wantOrders(2)
+	})
+}

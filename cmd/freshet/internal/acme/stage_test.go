@@ -80,7 +80,7 @@ func (s *stage) settings(name string) config.ACME {
 	if s.dirs[name] == "" {
 		s.dirs[name] = s.TempDir()
 	}
-	return config.ACME{Domains: s.domains, Dir: s.dirs[name], URL: testURL}
+	return config.ACME{Domains: s.domains, Dir: s.dirs[name], URL: testURL, Email: "ops@relay.test"}
 }
 
 // put writes a file to a relay's folder.
