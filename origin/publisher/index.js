@@ -246,7 +246,8 @@ function createTransport({
   const headers = { "Content-Type": "application/x-ndjson", ...(bearer && { Authorization: `Bearer ${bearer}` }) };
   const outage = new OutageLog();
   let current = 0, hasWorked = false, hasWarnedOfURL = false;
-  let followsTimeout = false; // no response has come since an attempt timed out
+  /** @type {Set<string>} the hosts whose last attempt has timed out */
+  const timedOut = new Set();
 
   /** @param {string} body @param {string} key @param {string} query */
   async function retry(body, key, query) {
@@ -256,12 +257,12 @@ function createTransport({
       const url = new URL(query, urls[current]);
       const suspectsSuffix = !hasWorked && url.pathname.endsWith("/events/events");
       const signal = AbortSignal.timeout(timeout);
+      const followsTimeout = timedOut.delete(url.host);
       const outcome = await attempt(url, suspectsSuffix, followsTimeout, {
         method: "POST", body, headers: { ...headers, "Idempotency-Key": key },
         redirect: "manual", signal,
       });
-      if (outcome.status !== 0) followsTimeout = false;
-      else if (signal.aborted) followsTimeout = true;
+      if (outcome.status === 0 && signal.aborted) timedOut.add(url.host);
       outcome.detail = redact(String(outcome.detail ?? `status ${outcome.status}`), bearer);
       const mayBeRestart = hasWorked && outcome.isForeign404;
       if (!mayBeRestart && !isTransient(outcome.status)) return outcome;
@@ -405,7 +406,7 @@ function throttledLog() {
 // Over HTTP/2, a timeout resets only the stream, so a retry would take the same dead connection.
 // The publisher and resumable-stream both have this section, since each must work as a single file.
 
-const PING_TIMEOUT = 1500; // ms
+const PING_TIMEOUT = 3000; // ms
 const SENDING_HEADERS = "undici:client:sendHeaders";
 const STREAM_CREATED = "http2.client.stream.created";
 
@@ -464,14 +465,20 @@ function checkSessionsTo(host, node) {
 }
 
 /**
- * Spares a connection that answers a ping, since the application's other requests may share it.
+ * Spares a connection that answers a ping or receives anything else, since the application's other requests may share it.
  * @param {Http2Session} session
  * @param {Socket} socket of the session, whose own destroy would wait for a full send buffer to drain
  */
 function destroyUnlessAlive(session, socket) {
   if (session.destroyed || sessionsAwaitingPing.has(session)) return;
   sessionsAwaitingPing.add(session);
-  const timer = setTimeout(() => socket.destroy(new Error("no answer to a ping in time")), PING_TIMEOUT);
+  const { bytesRead } = socket;
+  const destroyIfSilent = () => {
+    const isUnanswered = sessionsAwaitingPing.delete(session);
+    if (isUnanswered && socket.bytesRead === bytesRead) socket.destroy(new Error("no answer to a ping in time"));
+  };
+  // The second timer lets an event loop that was blocked read what has arrived meanwhile.
+  const timer = setTimeout(() => setTimeout(destroyIfSilent, 10), PING_TIMEOUT);
   session.ping(() => {
     clearTimeout(timer);
     sessionsAwaitingPing.delete(session);

@@ -80,11 +80,12 @@ async function request(url, { followsTimeout = false, ...options }, ...also) {
     let trouble;
     try {
       const response = await fetchOverLiveConnection(url, { ...options, signal: AbortSignal.any(signals) }, followsTimeout);
+      followsTimeout = false;
       if (response.ok || also.includes(response.status)) return response;
       trouble = new Error(`${response.status} ${await response.text()}`);
       if (!isPassing(response.status)) failures = ATTEMPTS;
     } catch (error) {
-      followsTimeout ||= silent.signal.aborted;
+      followsTimeout = silent.signal.aborted;
       const hasBadToken = /[\0\r\n]/.test(options.headers.Authorization ?? ""); // fetch would quote it
       trouble = hasBadToken ? new Error("the token has a line break or NUL") : error;
     } finally {
@@ -328,7 +329,7 @@ async function* linesOf(body) {
 // Over HTTP/2, a timeout resets only the stream, so a retry would take the same dead connection.
 // The publisher and resumable-stream both have this section, since each must work as a single file.
 
-const PING_TIMEOUT = 1500; // ms
+const PING_TIMEOUT = 3000; // ms
 const SENDING_HEADERS = "undici:client:sendHeaders";
 const STREAM_CREATED = "http2.client.stream.created";
 
@@ -387,14 +388,20 @@ function checkSessionsTo(host, node) {
 }
 
 /**
- * Spares a connection that answers a ping, since the application's other requests may share it.
+ * Spares a connection that answers a ping or receives anything else, since the application's other requests may share it.
  * @param {Http2Session} session
  * @param {Socket} socket of the session, whose own destroy would wait for a full send buffer to drain
  */
 function destroyUnlessAlive(session, socket) {
   if (session.destroyed || sessionsAwaitingPing.has(session)) return;
   sessionsAwaitingPing.add(session);
-  const timer = setTimeout(() => socket.destroy(new Error("no answer to a ping in time")), PING_TIMEOUT);
+  const { bytesRead } = socket;
+  const destroyIfSilent = () => {
+    const isUnanswered = sessionsAwaitingPing.delete(session);
+    if (isUnanswered && socket.bytesRead === bytesRead) socket.destroy(new Error("no answer to a ping in time"));
+  };
+  // The second timer lets an event loop that was blocked read what has arrived meanwhile.
+  const timer = setTimeout(() => setTimeout(destroyIfSilent, 10), PING_TIMEOUT);
   session.ping(() => {
     clearTimeout(timer);
     sessionsAwaitingPing.delete(session);

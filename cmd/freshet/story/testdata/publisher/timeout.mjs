@@ -93,7 +93,7 @@ const scenes = {
     const awaited = new Set();
     const { clearTimeout } = globalThis;
     globalThis.setTimeout = (call, ms, ...rest) => {
-      if (ms !== 1500) return setTimeout(call, ms, ...rest);
+      if (ms !== 3000) return setTimeout(call, ms, ...rest);
       awaited.add(call);
       return call;
     };
@@ -106,6 +106,21 @@ const scenes = {
     while (awaited.size > 0) await new Promise((done) => setTimeout(done, 10));
     await createPublisher({ relays: relay }).publish(item);
     assert.equal(await Promise.race([bystander, "open"]), "open");
+  },
+
+  // On a slow path, a ping would end each new connection too.
+  async onePingForEachTimeout() {
+    const checks = mock.fn();
+    process.getBuiltinModule = checks;
+    let requests = 0;
+    globalThis.fetch = async (_, { signal }) => {
+      requests++;
+      if (requests === 1) await once(signal, "abort");
+      if (requests < 4) throw new Error("lost");
+      return Response.json({ results: [{ topic: scene, id: "1" }] });
+    };
+    await createPublisher({ relays: relay, timeout: 1 }).publish(item);
+    assert.equal(checks.mock.callCount(), 1);
   },
 
   async onlyFetch() {
