@@ -33,6 +33,9 @@ func (ap *applier) applyPoll(ctx context.Context, outputs []Output) error {
 	if !failed {
 		ap.caller.session.Worked()
 		ap.explainTruncatedPoll(outputs)
+		if err := ap.settleGap(ctx, outputs); err != nil {
+			return err
+		}
 	}
 	var later []Output // what must follow the items
 	changes, scope := ap.source.Transform != nil || ap.source.Updates != "", pollScope{whole: true}
@@ -64,6 +67,15 @@ func (ap *applier) applyPoll(ctx context.Context, outputs []Output) error {
 		err = ap.applyOne(ctx, &later[i])
 	}
 	return err
+}
+
+// settleGap commits a gap if a response lacks what the Log has taken from the origin.
+func (ap *applier) settleGap(ctx context.Context, response []Output) error {
+	log := ap.source.optional.discards
+	if log == nil {
+		return nil
+	}
+	return log.SettleGap(response, func() error { return ap.gaps.gap(ctx, ap.scope.topic, ap.position.holeHere(gapNoID)) })
 }
 
 // reconcileOutputs merges the items of a response, and commits what differs from the topics' state.

@@ -235,9 +235,7 @@ func (mg *merger) resolve(ctx context.Context, o *Output) error {
 	}
 	t, firstIsWhole := b.table(topic), mg.source.mergesAll()
 	verdict := t.Judge(e.Key)
-	// A poll cannot reconnect for whole values, so a key that it finds outdated would be withheld for ever.
-	continuesPoll := firstIsWhole && mg.source.can.Poll > 0 && old.Data != nil
-	if o.Always || continuesPoll {
+	if o.Always {
 		verdict = mergepatch.Reliable
 	}
 	switch {

@@ -85,9 +85,9 @@ type verdictLog interface {
 
 // A discardingLog is a verdictLog that may read from the origin during OriginRefused, and discard that.
 type discardingLog interface {
-	// SettleGap is called after OriginRefused, and before a connection's first message. If events may have been
-	// lost, it calls commit, which gives the feed's topics a gap, and returns its error.
-	SettleGap(commit func() error) error
+	// SettleGap gets each usable response of a poll, before it is applied. If that shows a loss, it calls
+	// commit, which gives the feed's topics a gap, and returns its error.
+	SettleGap(response []Output, commit func() error) error
 }
 
 // A silenceKeeper is a Log that keeps the EventTimeout of a Template's topics for another Source. It takes

@@ -290,9 +290,6 @@ func (p *pull) begin(ctx context.Context, resumed bool) error {
 	if err := p.out.remover.resumeRemovals(ctx); err != nil {
 		return err
 	}
-	if err := p.settleGap(ctx); err != nil {
-		return err
-	}
 	if err := p.in.resumer.checkOpening(ctx, resumed); err != nil {
 		return err
 	}

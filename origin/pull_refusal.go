@@ -38,20 +38,10 @@ func (p *pull) reportVerdict(ctx context.Context, verdict health.Verdict, err er
 	due, held, keys := time.Now().Add(wait), p.throttledFor(), p.in.planner.askedKeys()
 	var mostWait time.Duration
 	p.in.waiter.call(ctx, func(*caller) { mostWait = log.OriginRefused(ctx, err, wait, held, keys) })
-	_ = p.settleGap(ctx) // after an error it stays owed
 	if mostWait > 0 {
 		return min(time.Until(due), mostWait), true
 	}
 	return time.Until(due), false
-}
-
-// settleGap commits the gap for what the Log has taken from the origin, if there is any.
-func (p *pull) settleGap(ctx context.Context) error {
-	log := p.source.optional.discards
-	if log == nil {
-		return nil
-	}
-	return log.SettleGap(func() error { return p.out.gaps.gap(ctx, p.scope.topic, p.out.position.holeHere(gapNoID)) })
 }
 
 // reportBlame is reportVerdict for a poll that blameKeys has taken care of. Its Reconciler plans the next request.

@@ -35,6 +35,11 @@ func (rc *receiver) receiveRead(ctx context.Context, r *read) error {
 	}
 	rc.conn.reader.readerState, rc.conn.arrived = r.state, r.arrived
 	rc.source.Metrics.bytes.Add(float64(r.received))
+	if rc.source.can.Poll > 0 && len(r.messages) == 0 { // a 204
+		if err := rc.applier.settleGap(ctx, nil); err != nil {
+			return err
+		}
+	}
 	for i := range r.messages {
 		if err := rc.receive(ctx, &r.messages[i]); err != nil {
 			return err

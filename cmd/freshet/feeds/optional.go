@@ -41,14 +41,9 @@ var (
 		OriginRefused(ctx context.Context, cause error, wait, held time.Duration, keys []string) time.Duration
 	}{(*steadyFeed)(nil), (*probeSink)(nil)}
 
-	_ interface {
-		Record(topic string, message *sse.Event, outputs []origin.Output)
-		Forget()
-	} = (*probeSink)(nil)
-
-	_ interface {
-		SettleGap(commit func() error) error
-	} = (*steadyFeed)(nil)
+	_ = []interface {
+		SettleGap(response []origin.Output, commit func() error) error
+	}{(*steadyFeed)(nil), (*probeSink)(nil)}
 
 	_ interface{ IsDerived(topic string) bool } = logSources{}
 

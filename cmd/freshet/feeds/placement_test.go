@@ -5,10 +5,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"freshet/origin"
+	"freshet/origin/sse"
 )
 
 // Relays of later releases get these questions and answers too.
 func TestGoldenPlacement(t *testing.T) {
+	response := []origin.Output{{Event: sse.Event{Topic: "t", Key: "k"}}, {Event: sse.Event{Data: []byte("1")}}}
 	if fitnessQuestion != "feeds-fitness" || probeQuestion != "feed-probe" {
 		t.Errorf("the questions are called %q and %q", fitnessQuestion, probeQuestion)
 	}
@@ -26,7 +30,8 @@ func TestGoldenPlacement(t *testing.T) {
 			probeRequest{Log: "feed:a", ID: "x", Within: 9, Keys: []string{"k"}, Waits: waits},
 			`{"log":"feed:a","id":"x","within":9,"keys":["k"],` + waitsText + `}`,
 		},
-		{probeResult{Outcome: probePassed, IsEmpty: true}, `{"outcome":"passed","empty":true}`},
+		{probeResult{Outcome: probePassed, Discarded: hashesOf(response)}, `{"outcome":"passed","discarded":[11828209469080620429,17358008626279606415]}`},
+		{probeRequest{Discarded: discarded{1}}, `{"log":"","id":"","within":0,"discarded":[1]}`},
 		{probeResult{Outcome: probeFailed, Waits: waits}, `{"outcome":"failed",` + waitsText + `}`},
 		{[]string{probeDeclined, probeRunning, probePassed}, `["declined","running","passed"]`},
 	} {

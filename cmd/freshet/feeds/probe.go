@@ -24,6 +24,8 @@ type probeRequest struct {
 	Within int64                `json:"within"`          // how soon the origin must serve it, in milliseconds; 0 = it must end now
 	Keys   []string             `json:"keys,omitempty"`  // for a feed with demand
 	Waits  map[string]time.Time `json:"waits,omitempty"` // see origin.Throttle
+
+	Discarded discarded `json:"discarded,omitempty"` // by earlier probes
 }
 
 func (r probeRequest) timeLimit() time.Duration {
@@ -33,7 +35,8 @@ func (r probeRequest) timeLimit() time.Duration {
 type probeResult struct {
 	Outcome string               `json:"outcome"`
 	Waits   map[string]time.Time `json:"waits,omitempty"` // set if the probe has got a Retry-After
-	IsEmpty bool                 `json:"empty,omitempty"` // a poll has passed, and its response had nothing to publish
+
+	Discarded discarded `json:"discarded,omitempty"` // by this probe, and the earlier ones
 }
 
 // The outcomes of a probe.
@@ -50,11 +53,15 @@ type probeRun struct {
 	stop   context.CancelFunc
 	done   chan struct{}
 	result probeResult // valid once done is closed
+
+	endedAt time.Time // valid once done is closed
+	isTaken bool      // see takeDiscarded; owned by the pull
 }
 
 // askForProbe returns when another relay's probe has ended, or that relay does not answer.
 func (f *steadyFeed) askForProbe(ctx context.Context, relay string, keys []string, within time.Duration) probeResult {
 	request := probeRequest{Log: f.topic, ID: rand.Text(), Within: within.Milliseconds(), Keys: firstKeys(keys), Waits: f.throttle.Waits()}
+	request.Discarded = f.discarded
 	ctx, cancel := context.WithTimeout(ctx, within+probeHold+probeAnswerTime)
 	defer cancel()
 	unanswered := probeResult{Outcome: probeDeclined}
@@ -131,6 +138,7 @@ func (f *Feeds) probeFor(request probeRequest) *probeRun {
 		defer stop()
 		last.end()
 		p.result = feed.runProbe(ctx, feeds.settings[source].feed, source.Client, request)
+		p.endedAt = time.Now()
 	})
 	return p
 }

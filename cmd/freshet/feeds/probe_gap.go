@@ -1,45 +1,90 @@
 package feeds
 
-import "freshet/origin"
+import (
+	"fmt"
+	"slices"
+	"time"
 
-// An origin may hand out each change only once. What it has served to a probe is then lost, so the feed's
-// topics get a gap. If the origin lists all keys instead, its next response clears the mark.
+	"github.com/cespare/xxhash/v2"
 
-// noteDiscarded takes the result of a probe that another relay has made.
-func (f *steadyFeed) noteDiscarded(r *refusal, result probeResult) {
-	hasDiscarded := result.Outcome == probePassed && !result.IsEmpty
-	if !hasDiscarded || r.hasLoss {
-		return
-	}
-	f.mu.Lock()
-	hasCursor := f.place.Cursor != ""
-	f.mu.Unlock()
-	if !hasCursor && needsGapAfterProbe(f.pulled.Load()) {
-		r.hasLoss = true
-		f.owesGap = true
-	}
-}
+	"freshet/origin"
+)
 
-// needsGapAfterProbe is for a source without a cursor. A stream gets its gap when it reconnects.
-func needsGapAfterProbe(source *origin.Source) bool {
-	_, isPoll := source.Transport.(origin.HTTPPoll)
-	if !isPoll || source.Updates == "" {
-		return false
+// A poll's origin may hand out each change only once. What it has served to a probe is then lost. So a probe
+// notes the keys that it discards, and the feed's topics get a gap unless the next response lists them again.
+// An unconditional gap would never end for the keys that have left a full list.
+//
+// That response goes to the relay that has asked for the probe, or to the one that has made it. Both keep the keys.
+
+const (
+	maxDiscarded = 256 // keys; beyond that, the first ones stand for the rest
+	// discardedFor is how long after its probe a relay expects the feed. Later, the other relay has gone on.
+	discardedFor = 30 * time.Second
+)
+
+// discarded has hashes of what probes have read. It travels between relays, so hashesOf must not change.
+type discarded []uint64
+
+// hashesOf has a hash for each key of a response, and for each snapshot or event without a key.
+func hashesOf(outputs []origin.Output) (hashes []uint64) {
+	for _, o := range outputs {
+		e := o.Event
+		switch {
+		case o.Kind != origin.OutputItem && o.Kind != origin.OutputSnapshot:
+		case e.Key != "":
+			hashes = append(hashes, xxhash.Sum64String(e.Topic+"\n"+e.Key))
+		default:
+			hashes = append(hashes, xxhash.Sum64(fmt.Appendf(nil, "%s\n\n%s\n%s", e.Topic, e.Type, e.Data)))
+		}
 	}
-	if source.Transform == nil {
-		return true
-	}
-	// A gap would withhold the program's patches until a full value, which a poll cannot ask for.
-	merges, _ := source.Transform.Uses()
-	return !merges
+	return hashes
 }
 
 // SettleGap is an optional method of origin.Log.
-func (f *steadyFeed) SettleGap(commit func() error) error {
-	if !f.owesGap {
+func (s *probeSink) SettleGap(response []origin.Output, _ func() error) error {
+	for _, hash := range hashesOf(response) {
+		if len(s.discarded) < maxDiscarded && !slices.Contains(s.discarded, hash) {
+			s.discarded = append(s.discarded, hash)
+		}
+	}
+	return nil
+}
+
+// needsGapAfterProbe reports whether a lost response must be marked. A stream gets its gap when it reconnects.
+func needsGapAfterProbe(source *origin.Source, from origin.Place) bool {
+	_, isPoll := source.Transport.(origin.HTTPPoll)
+	if !isPoll || source.Updates == "" || from.Cursor != "" {
+		return false
+	}
+	// After a gap, all keys' patches need a whole value first, which a poll cannot ask for.
+	merges := source.Updates == origin.UpdatesMerge
+	if source.Transform != nil {
+		merges, _ = source.Transform.Uses()
+	}
+	return !merges
+}
+
+// takeDiscarded returns what a pull that begins now must find again. p has ended, or is nil.
+func (p *probeRun) takeDiscarded() discarded {
+	if p == nil || p.isTaken || time.Since(p.endedAt) > discardedFor {
 		return nil
 	}
-	err := commit()
-	f.owesGap = err != nil
-	return err
+	p.isTaken = true
+	return p.result.Discarded
+}
+
+// SettleGap is an optional method of origin.Log.
+func (f *steadyFeed) SettleGap(response []origin.Output, commit func() error) error {
+	if len(f.discarded) == 0 {
+		return nil
+	}
+	listed := hashesOf(response)
+	isLost := func(hash uint64) bool { return !slices.Contains(listed, hash) }
+	if slices.ContainsFunc(f.discarded, isLost) {
+		if err := commit(); err != nil {
+			return err
+		}
+	}
+	f.discarded = nil
+	return nil
 }

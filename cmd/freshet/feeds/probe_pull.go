@@ -37,7 +37,7 @@ func (f *steadyFeed) runProbe(ctx context.Context, settings config.Feed, client 
 
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	sink := &probeSink{stop: stop, isPoll: settings.Poll > 0}
+	sink := &probeSink{stop: stop, isPoll: settings.Poll > 0, discarded: request.Discarded}
 	source.Sink, source.Store, source.Log, source.Health = sink, sink, sink, sink.noteHealth
 	overdue := time.AfterFunc(request.timeLimit(), sink.stopUnlessServed)
 	defer overdue.Stop()
@@ -48,6 +48,9 @@ func (f *steadyFeed) runProbe(ctx context.Context, settings config.Feed, client 
 		stop(err)
 	}
 	stop(errors.New("the origin has ended the feed"))
+	if needsGapAfterProbe(source, from) {
+		result.Discarded = sink.discarded
+	}
 
 	if cause := context.Cause(ctx); cause != errProbePassed {
 		f.log.Info("feed probed for the relay that reads it: the origin fails here too", "error", source.Describe(cause))
@@ -56,7 +59,6 @@ func (f *steadyFeed) runProbe(ctx context.Context, settings config.Feed, client 
 	f.log.Info("feed probed for the relay that reads it: the origin works here")
 	f.standing.notePassed()
 	result.Outcome = probePassed
-	result.IsEmpty = sink.isPoll && !sink.hasOutputs
 	return result
 }
 
@@ -79,7 +81,7 @@ type probeSink struct {
 	stop   context.CancelCauseFunc
 	isPoll bool
 
-	hasOutputs bool // a message had one that is not ignored; owned by the pull
+	discarded discarded // owned by the pull
 
 	mu   sync.Mutex
 	hold *time.Timer // runs while the stream works; nil = it does not
@@ -121,14 +123,6 @@ func (s *probeSink) OriginRefused(_ context.Context, cause error, _, _ time.Dura
 	s.stop(cause)
 	return 0
 }
-
-func (s *probeSink) Record(_ string, _ *sse.Event, outputs []origin.Output) {
-	if slices.ContainsFunc(outputs, func(o origin.Output) bool { return o.Kind != origin.OutputIgnored }) {
-		s.hasOutputs = true
-	}
-}
-
-func (*probeSink) Forget() {}
 
 func (*probeSink) Append(_ context.Context, _ string, events []sse.Event) (int, string, error) {
 	return len(events), "", nil

@@ -18,6 +18,7 @@ func TestProbeOfAPoll(t *testing.T) {
 	const (
 		kickoff = `{"k":"a","score":"1:0"}`
 		goal    = `{"k":"a","score":"2:0"}`
+		other   = `{"k":"b","score":"0:0"}`
 
 		mapped  = `topic: scores/a, each: items, event_key: "{k}"`
 		replace = mapped + ", updates: replace"
@@ -37,16 +38,20 @@ func TestProbeOfAPoll(t *testing.T) {
 		{"each change once", replace, []string{goal, ""}, false, "1:0", 1, true},
 		{"each change once, and no move", replace, []string{goal, ""}, true, "1:0", 1, true},
 		{"the second probe takes it", replace, []string{"", goal, ""}, false, "1:0", 1, true},
-		{"each patch once", merge, []string{goal, ""}, false, "1:0", 1, true},
+		{"each change once, then 204", replace, []string{goal, noContent}, false, "1:0", 1, true},
+		{"each change once, then another key", replace, []string{goal, other}, false, "1:0", 1, true},
+		{"a key has left the list", replace, []string{other}, false, "1:0", 0, false},
+		{"a key has left the list, and no move", replace, []string{other}, true, "1:0", 0, false},
+		{"the key is listed later", replace, []string{goal, "", "", goal}, false, "2:0", 1, false},
 		{"a removal under a prefix", spread, []string{`{"k":"a"}`, ""}, false, "1:0", 1, true},
 		{"no change", replace, []string{""}, false, "1:0", 0, false},
-		{"all keys", replace, []string{goal}, false, "2:0", 1, false},
-		{"all keys, unchanged", replace, []string{kickoff}, false, "1:0", 1, false},
-		{"all keys, and no move", replace, []string{kickoff}, true, "1:0", 1, false},
-		{"all keys under a prefix", spread, []string{goal}, false, "2:0", 1, false},
-		{"all keys on demand", replace + ", demand: {allow: a}", []string{kickoff}, false, "1:0", 1, false},
-		{"all keys, merged", merge, []string{goal}, false, "2:0", 1, false},
-		{"all keys, merged, and no move", merge, []string{kickoff}, true, "1:0", 1, false},
+		{"all keys", replace, []string{goal}, false, "2:0", 0, false},
+		{"all keys, unchanged", replace, []string{kickoff}, false, "1:0", 0, false},
+		{"all keys, and no move", replace, []string{kickoff}, true, "1:0", 0, false},
+		{"all keys under a prefix", spread, []string{goal}, false, "2:0", 0, false},
+		{"all keys on demand", replace + ", demand: {allow: a}", []string{kickoff}, false, "1:0", 0, false},
+		{"all keys, merged", merge, []string{goal}, false, "2:0", 0, false},
+		{"all keys, merged, and no move", merge, []string{kickoff}, true, "1:0", 0, false},
 		{"all keys, merged by a program", program + `'.items[] | {key: .k, data: ., merge: true}'`, []string{goal}, false, "2:0", 0, false},
 		{"a cursor", program + `'(.items[] | {key: .k, data: .}), {cursor: "7"}'`, []string{goal}, false, "2:0", 0, false},
 		{"no updates", mapped, []string{goal}, false, "2:0", 0, false},
@@ -90,11 +95,17 @@ func TestProbeOfAPoll(t *testing.T) {
 	}
 }
 
+const noContent = "204"
+
 // listingInTurn answers each poll with the next items, and then keeps repeating the last.
 func listingInTurn(items ...string) http.HandlerFunc {
 	var polls atomic.Int32
 	return func(w http.ResponseWriter, _ *http.Request) {
 		turn := min(int(polls.Add(1)), len(items))
+		if items[turn-1] == noContent {
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
 		fmt.Fprintf(w, `{"items":[%s]}`, items[turn-1])
 	}
 }
