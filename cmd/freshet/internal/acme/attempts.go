@@ -16,6 +16,9 @@ const (
 	firstRetry, maxRetry = 2 * time.Minute, time.Hour
 	maxRetryAfter        = 24 * time.Hour // of the wait that a CA can ask for
 
+	// earlyRetry follows the very first order, which can precede a balancer's first health checks.
+	earlyRetry = 15 * time.Second
+
 	// A restart may have removed the cause of a failure, so it shortens the wait: to nothing for the
 	// first attempts, and then to retryAfterRestart.
 	burstAttempts     = 5
@@ -105,6 +108,11 @@ func (a attempts) retryAt(current *certificate, readyAt time.Time) time.Time {
 		return time.Time{}
 	}
 	wait := doubled(firstRetry, a.Count-1, maxRetry)
+	if current == nil && a.Count == 1 {
+		wait = earlyRetry
+	} else if current == nil {
+		wait = doubled(firstRetry, a.Count-2, maxRetry)
+	}
 	wait = min(wait, current.window()/8) // a certificate that lasts hours gets several attempts too
 	if a.Count >= persistentFailures {
 		wait = persistentRetry

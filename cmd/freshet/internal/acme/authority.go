@@ -100,12 +100,11 @@ func (a *authority) connect(ctx context.Context) (*session, error) {
 
 // order obtains a certificate for a name and a key. When prepare returns, the relays must respond to the challenge.
 func (s *session) order(ctx context.Context, name string, key *ecdsa.PrivateKey, prepare func(keyAuthorization string)) (*certificate, error) {
-	if err := s.register(ctx); err != nil {
-		return nil, err
+	order, err := s.newOrder(ctx, name)
+	if refusal, ok := errors.AsType[*acme.Error](err); ok && strings.HasSuffix(refusal.ProblemType, ":accountDoesNotExist") {
+		order, err = s.newOrder(ctx, name) // it registers again
 	}
-	order, err := s.client.AuthorizeOrder(ctx, acme.DomainIDs(name))
 	if err != nil {
-		s.authority.forgetAccount() // the CA may have lost it, or the operator may replace its key
 		return nil, err
 	}
 	for _, location := range order.AuthzURLs {
@@ -118,6 +117,18 @@ func (s *session) order(ctx context.Context, name string, key *ecdsa.PrivateKey,
 		return nil, err
 	}
 	return s.finalize(ctx, order, name, key)
+}
+
+func (s *session) newOrder(ctx context.Context, name string) (*acme.Order, error) {
+	if err := s.register(ctx); err != nil {
+		return nil, err
+	}
+	order, err := s.client.AuthorizeOrder(ctx, acme.DomainIDs(name))
+	if err != nil {
+		s.authority.forgetAccount() // the CA may have lost it, or the operator may replace its key
+		return nil, err
+	}
+	return order, nil
 }
 
 // register gives the session its account, which it creates if need be.

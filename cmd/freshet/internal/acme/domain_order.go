@@ -48,7 +48,10 @@ func (d *domain) maintain(ctx context.Context) {
 			continue
 		}
 		sleep(ctx, r.untilTurn(), nil)
-		if err := r.attempt(ctx); err != nil && ctx.Err() == nil {
+		err := r.attempt(ctx)
+		current, _ := d.state()
+		isStillDue := !time.Now().Before(current.renewAt()) // another relay may have succeeded meanwhile
+		if err != nil && isStillDue && ctx.Err() == nil {
 			d.log.Error("ACME certificate not obtained", "retry_in", r.untilDue().Round(time.Second), "error", describe(err))
 			d.endStartup()
 		}

@@ -128,7 +128,7 @@ func TestOrderingRelayDies(t *testing.T) {
 		s.wantOrders(1)
 		s.stop("a")
 		s.wantLogged("ERROR", 0)
-		time.Sleep(firstRetry + 10*time.Second)
+		time.Sleep(earlyRetry + 10*time.Second)
 		s.wantCurrent("b", "c")
 		s.wantOrders(2)
 	})
@@ -153,10 +153,10 @@ func TestClusterSharesItsBackoff(t *testing.T) {
 		s.start(three...)
 		time.Sleep(time.Minute)
 		for i, minutes := range []time.Duration{2, 4, 8, 16, 32, 60} {
-			s.wantOrders(i + 1)
+			s.wantOrders(i + 2) // the second came early
 			time.Sleep(minutes * time.Minute)
 		}
-		s.wantLogged("port 443", 7)
+		s.wantLogged("port 443", 8)
 		s.ca.with(func() {
 			s.ca.failsValidations = false
 		})
@@ -172,12 +172,12 @@ func TestRestartsStayWithinLimits(t *testing.T) {
 			delete(s.dirs, "a")
 			s.start("a", "b")
 			time.Sleep(90 * time.Second)
-			if restart < burstAttempts {
-				s.wantOrders(restart + 1)
+			if restart+2 <= burstAttempts {
+				s.wantOrders(restart + 2) // with the early retry
 			}
 			s.stop("a", "b")
 		}
-		s.wantOrders(burstAttempts + 1)
+		s.wantOrders(burstAttempts + 2)
 	})
 }
 
@@ -210,6 +210,7 @@ func TestCAIsDownAndLosesItsAccounts(t *testing.T) {
 		s.set(none, "a")
 		time.Sleep(15 * time.Minute)
 		s.wantCurrent("a")
+		s.wantLogged("accountDoesNotExist", 0)
 	})
 }
 

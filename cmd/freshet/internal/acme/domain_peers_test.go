@@ -75,7 +75,7 @@ func TestHandshakesCauseNoRequests(t *testing.T) {
 	play(t, func(s *stage) {
 		s.ca.failsValidations = true
 		s.start(three...)
-		time.Sleep(10 * time.Second)
+		time.Sleep(30 * time.Second)
 		before := s.exchanges.Load()
 		for range 100 {
 			for _, hello := range []*tls.ClientHelloInfo{challengeHello(testName), {ServerName: testName}, challengeHello("other.test")} {
@@ -88,7 +88,7 @@ func TestHandshakesCauseNoRequests(t *testing.T) {
 		if got := s.exchanges.Load() - before; got != 0 {
 			s.Errorf("%d exchanges", got)
 		}
-		s.wantOrders(1)
+		s.wantOrders(2) // the first, and the early retry
 	})
 }
 

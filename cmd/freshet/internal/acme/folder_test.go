@@ -52,7 +52,7 @@ func TestDamagedFilesAreReplaced(t *testing.T) {
 		s.put("a", testName+attemptsSuffix, []byte("{"))
 		s.put("a", accountFile, nil)
 		s.start("a")
-		time.Sleep(time.Minute)
+		time.Sleep(time.Second)
 		s.wantLogged("delete the file", 1)
 		dir := string(s.running["a"].folder)
 		os.Remove(filepath.Join(dir, accountFile))
