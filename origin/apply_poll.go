@@ -75,7 +75,7 @@ func (ap *applier) settleGap(ctx context.Context, response []Output) error {
 	if log == nil {
 		return nil
 	}
-	return log.SettleGap(response, func() error { return ap.gaps.gap(ctx, ap.scope.topic, ap.position.holeHere(gapNoID)) })
+	return log.SettleGap(ctx, response, func() error { return ap.gaps.gap(ctx, ap.scope.topic, ap.position.holeHere(gapNoID)) })
 }
 
 // reconcileOutputs merges the items of a response, and commits what differs from the topics' state.

@@ -87,7 +87,7 @@ type verdictLog interface {
 type discardingLog interface {
 	// SettleGap gets each usable response of a poll, before it is applied. If that shows a loss, it calls
 	// commit, which gives the feed's topics a gap, and returns its error.
-	SettleGap(response []Output, commit func() error) error
+	SettleGap(ctx context.Context, response []Output, commit func() error) error
 }
 
 // A silenceKeeper is a Log that keeps the EventTimeout of a Template's topics for another Source. It takes

@@ -12,7 +12,7 @@ import (
 
 // Relays of later releases get these questions and answers too.
 func TestGoldenPlacement(t *testing.T) {
-	response := []origin.Output{{Event: sse.Event{Topic: "t", Key: "k"}}, {Event: sse.Event{Data: []byte("1")}}}
+	response := []origin.Output{{Event: sse.Event{Topic: "t", Key: "k", Remove: true}}, {Event: sse.Event{Data: []byte("1")}}}
 	if fitnessQuestion != "feeds-fitness" || probeQuestion != "feed-probe" {
 		t.Errorf("the questions are called %q and %q", fitnessQuestion, probeQuestion)
 	}
@@ -30,8 +30,8 @@ func TestGoldenPlacement(t *testing.T) {
 			probeRequest{Log: "feed:a", ID: "x", Within: 9, Keys: []string{"k"}, Waits: waits},
 			`{"log":"feed:a","id":"x","within":9,"keys":["k"],` + waitsText + `}`,
 		},
-		{probeResult{Outcome: probePassed, Discarded: hashesOf(response)}, `{"outcome":"passed","discarded":[11828209469080620429,17358008626279606415]}`},
-		{probeRequest{Discarded: discarded{1}}, `{"log":"","id":"","within":0,"discarded":[1]}`},
+		{probeResult{Outcome: probePassed, Discarded: digestsOf(response)}, `{"outcome":"passed","discarded":[{"topic":"t","key":12638198195671924106},{"key":12638164110811449565,"value":12638134423997487868}]}`},
+		{probeRequest{Discarded: discarded{{Key: 1}}}, `{"log":"","id":"","within":0,"discarded":[{"key":1}]}`},
 		{probeResult{Outcome: probeFailed, Waits: waits}, `{"outcome":"failed",` + waitsText + `}`},
 		{[]string{probeDeclined, probeRunning, probePassed}, `["declined","running","passed"]`},
 	} {

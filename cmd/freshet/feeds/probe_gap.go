@@ -1,50 +1,73 @@
 package feeds
 
 import (
-	"fmt"
+	"cmp"
+	"context"
+	"hash/fnv"
 	"slices"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"freshet/origin"
+	"freshet/origin/sse"
 )
 
 // A poll's origin may hand out each change only once. What it has served to a probe is then lost. So a probe
-// notes the keys that it discards, and the feed's topics get a gap unless the next response lists them again.
+// notes the items that it discards. The feed's topics get a gap if one of them was a change, and the next
+// response does not list its key again.
 // An unconditional gap would never end for the keys that have left a full list.
 //
-// That response goes to the relay that has asked for the probe, or to the one that has made it. Both keep the keys.
+// That response goes to the relay that has asked for the probe, or to the one that has made it. Both keep the items.
 
 const (
-	maxDiscarded = 256 // keys; beyond that, the first ones stand for the rest
+	maxDiscarded = 256 // items; beyond that, the first ones stand for the rest
 	// discardedFor is how long after its probe a relay expects the feed. Later, the other relay has gone on.
 	discardedFor = 30 * time.Second
 )
 
-// discarded has hashes of what probes have read. It travels between relays, so hashesOf must not change.
-type discarded []uint64
+// discarded has what probes have read.
+type discarded []itemDigest
 
-// hashesOf has a hash for each key of a response, and for each snapshot or event without a key.
-func hashesOf(outputs []origin.Output) (hashes []uint64) {
-	for _, o := range outputs {
-		e := o.Event
-		switch {
-		case o.Kind != origin.OutputItem && o.Kind != origin.OutputSnapshot:
-		case e.Key != "":
-			hashes = append(hashes, xxhash.Sum64String(e.Topic+"\n"+e.Key))
-		default:
-			hashes = append(hashes, xxhash.Sum64(fmt.Appendf(nil, "%s\n\n%s\n%s", e.Topic, e.Type, e.Data)))
+// An itemDigest travels between relays, so digestOf must not change.
+type itemDigest struct {
+	Topic string `json:"topic,omitempty"` // "" = the feed's only topic
+	Key   uint64 `json:"key"`             // hash of the key, or of the type if there is none
+	Value uint64 `json:"value,omitempty"` // hash of the data; 0 = a removal
+}
+
+func digestOf(e sse.Event) itemDigest {
+	d := itemDigest{Topic: e.Topic, Key: hashOf([]byte(cmp.Or(e.Key, "\n"+e.Type)))}
+	if !e.Remove {
+		d.Value = hashOf(e.Data)
+	}
+	return d
+}
+
+func hashOf(data []byte) uint64 {
+	hash := fnv.New64a()
+	hash.Write(data)
+	return hash.Sum64()
+}
+
+func (d itemDigest) hasKeyOf(other itemDigest) bool {
+	return d.Key == other.Key && d.Topic == other.Topic
+}
+
+// digestsOf takes a snapshot for an item without a key.
+func digestsOf(response []origin.Output) (all []itemDigest) {
+	for _, o := range response {
+		if o.Kind == origin.OutputItem || o.Kind == origin.OutputSnapshot {
+			all = append(all, digestOf(o.Event))
 		}
 	}
-	return hashes
+	return all
 }
 
 // SettleGap is an optional method of origin.Log.
-func (s *probeSink) SettleGap(response []origin.Output, _ func() error) error {
-	for _, hash := range hashesOf(response) {
-		if len(s.discarded) < maxDiscarded && !slices.Contains(s.discarded, hash) {
-			s.discarded = append(s.discarded, hash)
+func (s *probeSink) SettleGap(_ context.Context, response []origin.Output, _ func() error) error {
+	for _, item := range digestsOf(response) {
+		s.discarded = slices.DeleteFunc(s.discarded, item.hasKeyOf)
+		if len(s.discarded) < maxDiscarded {
+			s.discarded = append(s.discarded, item)
 		}
 	}
 	return nil
@@ -74,17 +97,42 @@ func (p *probeRun) takeDiscarded() discarded {
 }
 
 // SettleGap is an optional method of origin.Log.
-func (f *steadyFeed) SettleGap(response []origin.Output, commit func() error) error {
-	if len(f.discarded) == 0 {
-		return nil
-	}
-	listed := hashesOf(response)
-	isLost := func(hash uint64) bool { return !slices.Contains(listed, hash) }
-	if slices.ContainsFunc(f.discarded, isLost) {
+func (f *steadyFeed) SettleGap(ctx context.Context, response []origin.Output, commit func() error) error {
+	if len(f.discarded) > 0 && f.hasLostAChange(ctx, digestsOf(response)) {
 		if err := commit(); err != nil {
 			return err
 		}
 	}
 	f.discarded = nil
 	return nil
+}
+
+// hasLostAChange reports whether a discarded item is neither listed again nor in its topic's state.
+func (f *steadyFeed) hasLostAChange(ctx context.Context, listed []itemDigest) bool {
+	source := f.pulled.Load()
+	missing := map[string][]itemDigest{}
+	for _, item := range f.discarded {
+		if !slices.ContainsFunc(listed, item.hasKeyOf) {
+			topic := cmp.Or(item.Topic, source.Topic)
+			missing[topic] = append(missing[topic], item)
+		}
+	}
+	for topic, items := range missing {
+		if _, err := sse.ParseTopic(topic); err != nil { // such as a snapshot of all topics
+			return true
+		}
+		state, err := source.Store.State(ctx, topic, "")
+		if err != nil {
+			return true
+		}
+		values := map[uint64]uint64{}
+		for _, e := range state.Events {
+			current := digestOf(e)
+			values[current.Key] = current.Value
+		}
+		if slices.ContainsFunc(items, func(item itemDigest) bool { return values[item.Key] != item.Value }) {
+			return true
+		}
+	}
+	return false
 }
