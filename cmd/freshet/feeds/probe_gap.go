@@ -20,7 +20,7 @@ import (
 
 const (
 	maxDiscarded = 256 // items; beyond that, the first ones stand for the rest
-	// discardedFor is how long after its probe a relay expects the feed. Later, the other relay has gone on.
+	// discardedFor is how long a relay keeps the items of its own probe, in case it takes over the feed.
 	discardedFor = 30 * time.Second
 )
 
@@ -52,7 +52,7 @@ func (d itemDigest) hasKeyOf(other itemDigest) bool {
 	return d.Key == other.Key && d.Topic == other.Topic
 }
 
-// digestsOf takes a snapshot for an item without a key.
+// digestsOf treats the start of a snapshot as an item without a key.
 func digestsOf(response []origin.Output) (all []itemDigest) {
 	for _, o := range response {
 		if o.Kind == origin.OutputItem || o.Kind == origin.OutputSnapshot {

@@ -74,7 +74,7 @@ func (a attempts) clamped() attempts {
 
 // begin counts an attempt to replace current, which can be nil.
 func (a *attempts) begin(current *certificate) {
-	// The failures of an earlier renewal remain if another side of a partition has completed it.
+	// Forget the failures of an earlier renewal, which another side of a partition has completed.
 	if a.Changed.Before(current.renewAt().Add(-current.window() / 2)) {
 		a.Count = 0
 	}

@@ -177,7 +177,7 @@ func (s *session) authorize(ctx context.Context, location string, prepare func(k
 	}
 	i := slices.IndexFunc(authorization.Challenges, func(c *acme.Challenge) bool { return c.Type == "tls-alpn-01" })
 	if authorization.Status != acme.StatusPending {
-		// One that was granted in another way may be the only way to a certificate, so it stays.
+		// Deactivate only an authorization that the relay can obtain again.
 		if i >= 0 && authorization.Challenges[i].Status == acme.StatusValid {
 			s.validated = append(s.validated, location)
 		}

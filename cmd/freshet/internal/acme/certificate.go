@@ -100,6 +100,9 @@ func (c *certificate) renewAt() time.Time {
 	return c.Leaf.NotAfter.Add(-c.window())
 }
 
+// isDue reports whether c is nil, or its renewal window has begun.
+func (c *certificate) isDue() bool { return !time.Now().Before(c.renewAt()) }
+
 // isOverdue reports whether half of the renewal window has passed. c can be nil.
 func (c *certificate) isOverdue() bool {
 	return c != nil && time.Until(c.Leaf.NotAfter) < c.window()/2

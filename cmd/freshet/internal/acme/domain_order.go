@@ -18,7 +18,7 @@ const (
 	silentRounds = 3
 )
 
-// A renewal is the state of a domain's maintain.
+// A renewal is the state of a domain's ordering loop.
 type renewal struct {
 	*domain
 	readyAt   time.Time
@@ -50,7 +50,7 @@ func (d *domain) maintain(ctx context.Context) {
 		sleep(ctx, r.untilTurn(), nil)
 		err := r.attempt(ctx)
 		current, _ := d.state()
-		isStillDue := !time.Now().Before(current.renewAt()) // another relay may have succeeded meanwhile
+		isStillDue := current.isDue() // another relay may have succeeded meanwhile
 		if err != nil && isStillDue && ctx.Err() == nil {
 			d.log.Error("ACME certificate not obtained", "retry_in", r.untilDue().Round(time.Second), "error", describe(err))
 			d.endStartup()
@@ -137,7 +137,7 @@ func (r *renewal) order(ctx context.Context, s *session, current *certificate) e
 	}
 	r.install(issued, "the CA")
 	current, _ = r.state()
-	if time.Now().After(current.renewAt()) {
+	if current.isDue() {
 		return errStillDue
 	}
 	return nil
@@ -191,7 +191,7 @@ func (r *renewal) warnIfOverdue() {
 func (r *renewal) logInheritedWait() {
 	current, shared := r.state()
 	wait := r.untilDue().Round(time.Second)
-	if wait > 0 && time.Now().After(current.renewAt()) {
+	if wait > 0 && current.isDue() {
 		r.log.Info("ACME order delayed by earlier failures", "retry_in", wait, "last_attempt_by", shared.Relay)
 	}
 }
