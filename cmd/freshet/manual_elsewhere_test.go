@@ -16,6 +16,7 @@ var testedElsewhere = []struct{ page, test string }{
 	{"docs/guides/cdn.md", "TestCDNPassesTheGuide"},
 	{"docs/guides/database.md", "TestDatabaseWorkers"},
 	{"docs/guides/database.md", "TestDatabaseOutbox"},
+	{"docs/guides/match-page.md", "TestMatchPageStarts"},
 
 	{"docs/operations/deployment.md", "TestHandbook"},
 	{"docs/operations/deployment.md", "TestImage"},

@@ -269,7 +269,7 @@ func testChat(t *testing.T, dir string) {
 // What the guides quote, after a link to a file of the examples, is in that file.
 func TestGuidesQuoteTheExamples(t *testing.T) {
 	quotation := regexp.MustCompile("(?s)\\(\\.\\./examples/([\\w/.-]+)\\)[^\n]*:\n\n```\\w*\n(.*?)```")
-	for guide, least := range map[string]int{"cdn.md": 3, "database.md": 3, "llm-responses.md": 3, "react.md": 3, "tiers.md": 1} {
+	for guide, least := range map[string]int{"cdn.md": 3, "database.md": 3, "llm-responses.md": 3, "match-page.md": 5, "react.md": 3, "tiers.md": 1} {
 		quotations := quotation.FindAllStringSubmatch(readDoc(t, "guides/"+guide), -1)
 		if len(quotations) < least {
 			t.Errorf("%s has %d quotations", guide, len(quotations))

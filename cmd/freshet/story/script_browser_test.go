@@ -29,6 +29,7 @@ var (
 type browserTab struct {
 	evaluate func(script string) string // whose last value is a string
 	close    func()
+	reload   func() // only in Chromium
 }
 
 // startBrowser runs a browser until the test ends. Its result loads a page in a new tab. The options
@@ -53,7 +54,13 @@ func startBrowser(t *testing.T, options ...chromedp.ExecAllocatorOption) (open f
 		if err := chromedp.Do(tab, chromedp.Navigate(url)); err != nil {
 			t.Fatal(err)
 		}
-		return browserTab{close: closeTab, evaluate: func(script string) string {
+		reload := func() {
+			t.Helper()
+			if err := chromedp.Do(tab, chromedp.Reload()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return browserTab{close: closeTab, reload: reload, evaluate: func(script string) string {
 			t.Helper()
 			value, err := chromedp.Run(tab, chromedp.Evaluate[string](script))
 			if err != nil {

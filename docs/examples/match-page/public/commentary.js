@@ -1,0 +1,42 @@
+// The commentary. An entry's key is PAGE/NUMBER, and the key "newest-page" says where to begin.
+import { drawRows, find, followState, matchID, show } from "./live.js";
+
+/** @import { Entry } from "../types.js" */
+
+const section = find("#commentary");
+const older = find("button", section);
+const commentary = followState(`commentary/${matchID}`, ["newest-page"]);
+let oldestPage = Infinity;
+
+// The page before the newest is there because the newest may have only one entry. The page after
+// it is there so that its first entry comes without a further request.
+function followPages() {
+  const newestPage = commentary.state().get("newest-page")?.data;
+  if (newestPage === undefined) return;
+  oldestPage = Math.max(0, Math.min(oldestPage, newestPage - 1));
+  const keys = ["newest-page"];
+  for (let page = oldestPage; page <= newestPage + 1; page++) keys.push(`${page}/*`);
+  commentary.setKeys(keys);
+}
+
+function draw() {
+  const events = [...commentary.state().values()].filter(({ key }) => key !== "newest-page");
+  /** @type {Entry[]} */
+  const entries = events.map(({ data }) => data);
+  entries.sort((a, b) => b.number - a.number);
+  drawRows(section, entries, (row, { minute, text, corrected }) => {
+    find(".minute", row).textContent = `${minute}′`;
+    find(".text", row).textContent = text;
+    find("small", row).hidden = !corrected;
+  });
+  older.hidden = oldestPage === 0;
+}
+
+commentary.subscribe(() => {
+  followPages(); // first, because new keys make the state loading
+  show(section, commentary.state(), draw);
+});
+older.onclick = () => {
+  oldestPage--;
+  followPages();
+};

@@ -1,0 +1,20 @@
+// The score of one match, on its page and in the widget.
+import { find, followState, matchID, show } from "./live.js";
+import { drawSummary } from "./summary.js";
+
+const section = find("#score");
+const match = followState(`matches/${matchID}`, ["summary"]);
+
+function draw() {
+  const summary = match.state().get("summary")?.data;
+  if (summary) drawSummary(section, summary);
+}
+
+function announceGoal() {
+  find(".goal", section).animate({ visibility: ["visible", "visible"] }, 5000);
+}
+
+match.subscribe((state) => show(section, state, draw));
+match.on("goal", () => {
+  if (!match.state().stale) announceGoal();
+});
