@@ -12,8 +12,10 @@
 //
 // A line is first come, first served while its oldest waiter has waited for less than five seconds.
 // Otherwise the newest goes first, since it has the most patience left. The bound is one second while
-// many waiters give up, where that cannot be seen, for a line that is far too long, and for one that
-// may have a health check or a publish (patience.go).
+// a quarter of the waiters give up, over QUIC where that cannot be seen, and for a line that needs over
+// ten seconds of CPU. It is also one second for a line that may have a health check or a publish: that
+// of an address known for those, or one with a proxy's connection that names no client (patience.go).
+//
 // Most waiters share one line.
 // Some addresses have their own, and take turns round-robin in three groups (order.go):
 //
