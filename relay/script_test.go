@@ -15,8 +15,8 @@ import (
 
 // Every page of a site loads the script, so it stays small.
 func TestScriptIsSmall(t *testing.T) {
-	if n := len(scripts["/freshet.js"].gzipped); n > 13_500 {
-		t.Errorf("freshet.js takes %d bytes, compressed; 13,500 are allowed", n)
+	if n := len(scripts["/freshet.js"].gzipped); n > 14_500 {
+		t.Errorf("freshet.js takes %d bytes, compressed; 14,500 are allowed", n)
 	}
 }
 

@@ -1,4 +1,8 @@
-/** Subscribes to one topic or several, up to 32. Add listeners right away: events arrive asynchronously. */
+/**
+ * Subscribes to one topic or several, up to 32. Add listeners right away: events arrive asynchronously.
+ * A topic that is named twice delivers each event once. An empty array makes no request: its state is
+ * empty, and its status "ended".
+ */
 export function follow(topics: string | string[], options?: Options): Following;
 
 export interface Options {

@@ -41,7 +41,7 @@ export class Following {
 
   /** @type {Tabs | undefined} */
   #tabs;
-  /** @type {(() => void) | undefined} set unless it is closed or its status is final */
+  /** @type {(() => void) | undefined} set unless it is closed, has no topics or has a final status */
   #stopObserving;
   #isSuspended = false;
   #isClosed = false;
@@ -77,6 +77,11 @@ export class Following {
     });
     urlOf(subscription, this.#replica.keys); // throws if a name is no valid Unicode
     this.#notified = options.initial ? "" : this.#snapshots.revision;
+    if (!this.#hasTopics) {
+      // No event can come. The page has yet to add its listeners.
+      Promise.resolve().then(() => this.#setStatus("ended"));
+      return;
+    }
     this.#observe();
     // Right after follow, subscribe would need another request with pulses, and on one with an exact replay.
     if (this.#replica.keepsValues && !this.#replica.id) this.#arrange();
@@ -127,7 +132,8 @@ export class Following {
     const filter = filterOf(keys);
     urlOf(this.#subscription, filter); // as in the constructor
     const { keys: oldKeys, wantsPulses } = this.#replica;
-    if (this.#isClosed || !this.#replica.setKeys(filter)) return;
+    if (this.#isClosed || !this.#hasTopics) return;
+    if (!this.#replica.setKeys(filter)) return;
     if (wantsPulses === this.#replica.wantsPulses) this.#connection.updateKeys(!!oldKeys);
     else this.#connection.policy.reconnect();
     if (this.#snapshots.status === "ended" && this.#replica.isLoading) this.#revive();
@@ -136,7 +142,7 @@ export class Following {
   };
 
   refresh = () => {
-    if (this.#isClosed) return;
+    if (this.#isClosed || !this.#hasTopics) return;
     const { login, policy } = this.#connection;
     login.invalidate();
     policy.refresh();
@@ -151,6 +157,10 @@ export class Following {
     if (!this.#snapshots.isFinal) this.#snapshots.status = "waiting"; // the values are stale from now on
     this.#finish();
   };
+
+  get #hasTopics() {
+    return this.#subscription.topics.length > 0;
+  }
 
   /** Reports whether this tab has a listener for single events. */
   #listens() {

@@ -8,10 +8,10 @@ const relay = "http://relay.example";
 const initial = { id: "1-1", events: ["a", "b"].map((key) => ({ topic: "t", id: "1-1", key, data: "1" })) };
 
 /** Follows a topic in virtual time. By default the relay never responds. */
-function start(t, options, respond = () => new Promise(() => {})) {
+function start(t, { topics = "t", ...options }, respond = () => new Promise(() => {})) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
   t.mock.method(globalThis, "fetch", respond);
-  const following = follow("t", { relay, share: false, ...options });
+  const following = follow(topics, { relay, share: false, ...options });
   t.after(() => following.close());
   async function pass(ms) {
     for (let i = 0; i < ms; i += 4) {
@@ -111,5 +111,50 @@ for (const [url, isPage, isNamed] of [[relay, true, true], [relay, false, false]
     following.on("status", (_, reason) => reasons.push(reason));
     await pass(7e3);
     assert.deepEqual(reasons.map((reason) => reason.includes("six")), [isNamed]);
+  });
+}
+
+for (const options of [{}, { from: "state" }, { keys: ["a"] }, { initial }, { after: "1-1" }, { segment: "1s" }]) {
+  test(`an empty list is empty and quiet (${Object.keys(options)})`, async (t) => {
+    const token = t.mock.fn();
+    const { following, pass } = start(t, { topics: [], token, ...options });
+    const state = following.state();
+    assert.deepEqual({ ...state }, { partial: false, stale: false, loading: false });
+    const calls = [];
+    following.on("status", (status) => calls.push(status));
+    following.subscribe((map) => calls.push(map.size));
+    await pass(100);
+    following.on("goal", assert.fail);
+    following.setKeys(["b"]);
+    following.refresh();
+    await pass(100);
+    assert.deepEqual(calls, ["ended", 0]);
+    assert.equal(following.state(), state);
+    assert.throws(() => following.state("t"), RangeError);
+    assert.equal(fetch.mock.callCount(), 0);
+    assert.equal(token.mock.callCount(), 0);
+
+    const now = Date.now();
+    setTimeout(() => {}, 1); // runAll needs a timer
+    t.mock.timers.runAll();
+    assert.equal(Date.now(), now + 1, "no other timer is left");
+  });
+}
+
+const stored = "2.1-1,1-1,2-1";
+for (const options of [{ after: stored }, { initial: { id: stored, events: [] } }]) {
+  test(`a topic that is named twice delivers each event once (${Object.keys(options)})`, async (t) => {
+    const ids = ["1.1-1,1-2,2-1", "0.1-2,1-2,2-1", "2.1-2,1-2,2-2"];
+    const body = ids.map((id) => `id: ${id}\nevent: goal\ndata: 1\n\n`).join("");
+    const respond = async () => new Response(body, { headers: { "Content-Type": "text/event-stream" } });
+    const { following, pass } = start(t, { topics: ["a", "a", "b"], ...options }, respond);
+    const topics = [];
+    following.on("goal", (event) => topics.push(event.topic));
+    await pass(40);
+    assert.deepEqual(topics, ["a", "b"]);
+
+    const query = new URL(fetch.mock.calls[0].arguments[0]).searchParams;
+    assert.equal(query.get("last_event_id"), stored);
+    assert.deepEqual(query.getAll("topic"), ["a", "a", "b"], "each place of the id keeps its topic");
   });
 }

@@ -14,6 +14,8 @@ import { Proof } from "./proof.js";
  * @typedef {object} Topic
  * @property {string} name
  * @property {number} index in the request
+ * @property {boolean} isRepeat an earlier topic has the same name, and the page sees only that one. The
+ *   repeat stays in the request, because stored ids and rendered pages have a place for each entry of the list
  * @property {Map<string, Event>} values
  * @property {number} version counts the changes of values
  * @property {boolean} [isPartial] by the relay's word
@@ -52,7 +54,14 @@ export class Replica {
    * @param {Clock} clock
    */
   constructor({ topics, from }, { keys, initial, after, pulse }, clock) {
-    this.topics = topics.map((name, index) => ({ name, index, values: new Map(), version: 0, unconfirmed: new Set() }));
+    this.topics = topics.map((name, index) => ({
+      name,
+      index,
+      isRepeat: topics.indexOf(name) < index,
+      values: new Map(),
+      version: 0,
+      unconfirmed: new Set(),
+    }));
     this.id = initial?.id ?? after;
     this.keys = keys ? filterOf(keys) : undefined;
     this.keepsValues = from === "state" || !!keys || !!initial;
@@ -61,7 +70,7 @@ export class Replica {
     this.#from = from;
     this.#pulse = pulse;
     this.#backlog = new Backlog(from, !!this.id);
-    if (initial) this.#seed(initial);
+    if (initial && topics.length) this.#seed(initial);
   }
 
   get isLoading() {
@@ -108,7 +117,7 @@ export class Replica {
       topic.isCatchingUp = false;
       this.#dropUnconfirmed(topic);
     }
-    return events;
+    return events.filter((event) => !this.#topicOf(event).isRepeat);
   }
 
   /**
@@ -213,6 +222,11 @@ export class Replica {
     return [isOpen && opening, ...notices, needsProof && pulse].filter((block) => !!block);
   }
 
+  /** @param {{ id?: string }} block or event */
+  #topicOf({ id }) {
+    return this.topics[topicIndexOf(id, this.topics.length)];
+  }
+
   /** @param {Topic} topic */
   #isInState({ index }) {
     return isInSnapshot(partOf(this.id ?? "", index, this.topics.length));
@@ -260,7 +274,7 @@ export class Replica {
 
   /** @param {Block} block */
   #deliver(block) {
-    const topic = this.topics[topicIndexOf(block.id, this.topics.length)];
+    const topic = this.#topicOf(block);
     const event = eventOf(topic.name, block);
     const { data } = event;
     switch (block.event) {

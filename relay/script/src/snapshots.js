@@ -16,6 +16,8 @@ export class Snapshots {
   #replica;
   /** @type {Map<Topic, { revision: string, state: State }>} */
   #copies = new Map();
+  /** @type {State} of an empty list of topics */
+  #empty = Object.assign(new Map(), { partial: false, stale: false, loading: false });
 
   /** @param {Replica} replica */
   constructor(replica) {
@@ -26,9 +28,11 @@ export class Snapshots {
     return this.status === "ended" || this.status === "refused";
   }
 
-  /** A text that changes with the state of any topic. */
+  /** A text that changes with the status, and with the state of any topic. */
   get revision() {
-    return this.#replica.topics.map((topic) => this.#revisionOf(topic)).join();
+    const topics = this.#replica.topics.filter((topic) => !topic.isRepeat);
+    const revisions = topics.map((topic) => this.#revisionOf(topic));
+    return `${this.status} ${revisions}`;
   }
 
   /**
@@ -37,6 +41,7 @@ export class Snapshots {
    */
   of(name) {
     const topic = this.#replica.topics.find((each) => !name || each.name === name);
+    if (!topic && !name) return this.#empty;
     if (!topic) throw new RangeError(`${name} is not followed`);
     const revision = this.#revisionOf(topic);
     const copy = this.#copies.get(topic);
