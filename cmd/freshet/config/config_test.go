@@ -56,6 +56,19 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	}
 }
 
+func TestReferenceExamplesLoad(t *testing.T) {
+	for _, section := range []string{"tls", "topics", "publish", "views"} {
+		example := regexp.MustCompile(`(?m)^#` + section + `:\n(#.*\n)+`).FindString(Reference)
+		if example == "" {
+			t.Errorf("no example of %s in the reference", section)
+		}
+		example = regexp.MustCompile(`(?m)^#`).ReplaceAllString(example, "")
+		if _, err := loadFile(t, example, "SCORES_TOKEN=a-token-that-is-long-enough", "FRESHET_LISTEN_PUBLIC=off"); err != nil {
+			t.Errorf("the example of %s: %v", section, err)
+		}
+	}
+}
+
 func TestReferenceFeedsExample(t *testing.T) {
 	_, example, ok := strings.Cut(Reference, "\n#feeds:\n")
 	if !ok {

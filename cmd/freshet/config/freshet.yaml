@@ -18,7 +18,7 @@
 # in bytes. Mi and MiB are binary, M and MB decimal. Switches are true/false,
 # yes/no or on/off. Sizes and switches may be in any case.
 
-listen:
+listen:                       # the addresses that the relay serves, and the proxies in front of them
   public: ""                  # HOST:PORT for TLS (HTTP/1.1 and HTTP/2); needs a certificate; "" or off:
                               # none
   http3: auto                 # HTTP/3 on the same port number over UDP. auto: advertised after a
@@ -44,14 +44,13 @@ listen:
   io_uring: true              # batch writes with io_uring where Linux allows it. false: never call it,
                               # for a seccomp filter that kills the caller
 
-tls:
+tls:                          # certificates for listen.public
   cert: ""                    # PEM file with the certificate chain; read again when it changes, and on
                               # SIGHUP
   key: ""                     # PEM file with its private key
   self_signed: false          # true: generate a certificate for localhost; or a list of additional
                               # names. It is cached in ~/.config/freshet/self-signed.pem
-  certificates: []            # more certificates, selected by SNI and reloaded like cert. Example:
-                              # [{cert: b.pem, key: b.key}]
+  certificates: []            # more certificates, selected by SNI and reloaded like cert
   acme:                       # automatic certificates. In a cluster, give each relay the same
                               # settings, and set cluster.key or cluster.tls
     domains: []               # port 443 of each must reach listen.public. Setting this accepts the CA's
@@ -61,6 +60,10 @@ tls:
     email: ""                 # contact address of the account
     url: https://acme-v02.api.letsencrypt.org/directory # the CA's directory
     ca: ""                    # PEM file with additional roots to trust for url, for a private CA
+#tls:
+#  certificates:
+#    - cert: b.pem                      # PEM file with the chain of this additional certificate
+#      key: b.key                       # PEM file with the private key of this additional certificate
 
 topics:                       # what each topic retains: a log of events for replay, and its state
   events: 4096                # maximum events in the log; up to 262144 in a cluster or with history.dir
@@ -81,20 +84,29 @@ topics:                       # what each topic retains: a log of events for rep
   coalesce: 0s                # batch deliveries for this long: fewer writes, higher latency
   ids: origin                 # origin: viewers get the source's ids, until one is reused; relay: always
                               # the relay's own
-  rules: []                   # settings by topic; only the first match applies. A rule has match (a
-                              # topic, PREFIX/* or "*"), and any of these:
-                              # - events, bytes, age, keys, ended, coalesce, ids: as above.
-                              # - compress_window: as compress.window.
-                              # - key_ttl: a key that is not updated for this long is removed.
-                              # - event_timeout: after this long without an event, viewers are told that
-                              #   the source is down. This and key_ttl take 100ms to a year; the default,
-                              #   0s, is never.
-                              # - version: the field of the data that orders a key's events, such as
-                              #   "{v}". A publisher's event with a lower version is dropped.
-                              # - version_for: how long an event keeps lower versions out, 1s to a
-                              #   year; by default 2m.
-                              # - priority: low, normal (the default) or high, the order of eviction.
-                              # Example: [{match: chat/*, age: 30d, priority: high}]
+  rules: []                   # settings by topic. Only the first matching rule applies, and what it
+                              # leaves out comes from the defaults, never from a later rule
+#topics:
+#  rules:
+#    - match: scores/*                  # required: the topics of this rule, as one topic, PREFIX/* or "*"
+#      events: 10000                    # maximum events in the log; unset: topics.events
+#      bytes: 8MiB                      # maximum size of the log and the state; unset: topics.bytes
+#      age: 7d                          # maximum age of events in the log; keys stay in the state. Unset: topics.age
+#      keys: 5000                       # maximum keys in the state, which may use half of bytes; unset: topics.keys
+#      ended: 7d                        # how long an ended topic stays readable; unset: topics.ended
+#      coalesce: 50ms                   # batch deliveries for this long; unset: topics.coalesce
+#      ids: relay                       # origin: viewers get the source's ids, until one is reused; relay: always the
+#                                       # relay's own; unset: topics.ids
+#      compress_window: 32KiB           # how far back a compressed event may refer; unset: compress.window
+#      key_ttl: 0s                      # a key that is not updated for this long is removed: 100ms to a year; 0s or
+#                                       # unset: never
+#      event_timeout: 0s                # after this long without an event, viewers are told that the source is down:
+#                                       # 100ms to a year; 0s or unset: never
+#      version: "{v}"                   # the field of the data that orders a key's events, such as "{v}". A
+#                                       # publisher's event with a lower version is dropped
+#      version_for: 2m                  # how long an event keeps lower versions out: 1s to a year; unset: 2m
+#      priority: high                   # low, normal or high: at limits.memory, topics with a lower priority lose
+#                                       # their events and keys first; unset: normal
 
 limits:                       # errors name the exceeded limit
   connections: 0              # TCP and QUIC connections; 0: the open-file limit (ulimit -n), but at
@@ -136,11 +148,14 @@ compress:                     # gzip; each event is compressed once for all subs
                               # untrusted text (BREACH)
   websocket: false            # compress WebSockets too (permessage-deflate). Test Apple's clients first
 
-publish:
+publish:                      # authentication of publishers
   tokens: []                  # bearer tokens that may publish and end topics; without any, publishing
-                              # needs -dev. {file: PATH} reads one token per line, allows # comments,
-                              # and is reloaded on change. {token: ..., topics: [scores/*]} or {file:
-                              # ..., topics: [...]} restricts the topics
+                              # needs -dev. An entry is the token itself, {token: ...} or {file: PATH}
+#publish:
+#  tokens:
+#    - token: ${SCORES_TOKEN}           # a bearer token; an entry has either token or file
+#      topics: [scores/*]               # the topics that this entry may publish to and end; unset: all
+#    - file: publishers.txt             # a file with one token per line and optional # comments; reloaded on change
 
 access:                       # authentication of readers; all topics are public until secret, keys or
                               # ask is set. The first rule that applies decides
@@ -164,12 +179,12 @@ access:                       # authentication of readers; all topics are public
                               # with ?topic=NAME&action=read and the client's cookies. 2xx: allow; 403:
                               # deny; 401 or a redirect: not logged in
 
-cors:
+cors:                         # access by pages of other sites
   origins: ["*"]              # sites whose pages may subscribe, like https://example.com or
                               # https://*.example.com (all its subdomains). "*" allows every site, but
                               # without cookies
 
-cdn:
+cdn:                          # shared caches in front of the relay
   vary: false                 # the caches in front obey all of Vary. Then they may also store segments
                               # for a plain EventSource, and for the sites that cors.origins names
 
@@ -225,9 +240,9 @@ rebalance: 5m                 # period over which a relay sheds surplus viewers 
                               # region; 0s: never
 retry: 2s                     # clients are told to reconnect after 1 to 2 times this; longer under load
 
-log:
-  level: info                 # debug, info, warn or error
-  format: text                # text or json
+log:                          # what the relay logs, and in which format
+  level: info                 # the lowest level that is logged: debug, info, warn or error
+  format: text                # format of log lines: text or json
   requests: 0                 # sampling rate of the access log, from 0 to 1. Above 0, every publish
                               # with a sampled traceparent is logged too
   authenticated: false        # log every stream and JSON response that a token or access.ask admitted,
@@ -236,21 +251,34 @@ log:
 # A view derives topics from other topics, once for the cluster. It has "match" (a topic or a prefix),
 # and either "prefix" or "topic" for its output. It may have "transform" (a jq program), and either
 # "every" or "delay". Configure the same views on every relay.
-views: []                     # example: [{match: quotes/*, prefix: delayed/, delay: 15m}]
+views: []                     # topics that are derived from others: delayed, conflated or transformed
+#views:
+#  - match: quotes/*                    # required: the source topics, as one topic or PREFIX/*
+#    prefix: delayed/                   # each output is named by this prefix plus its source's name, unless a
+#                                       # transform names it. A view has either prefix or topic
+#    delay: 15m                         # events, removals and ends reach the output this much later; not with every
+#  - match: matches/*
+#    topic: today                       # the one output topic for all sources. A view has either prefix or topic
+#    every: 1s                          # conflate each source: pass only each key's newest event, at most this often.
+#                                       # Up to 24h; not with delay
+#    transform: '{key: $topic, data: ., remove: $remove}' # a jq program that turns a source's event into output
+#                                       # events; unset: events pass unchanged
 
 # A feed reads an origin by SSE, JSON streaming, polling, WebSocket, Redis or NATS. With "topic", all
 # its events go to one topic. With "prefix", each event names its topic. With "template", each topic has
 # its own URL, which is opened on demand. On the command line, repeat "-feed URL=TOPIC". In a cluster
 # one relay reads a feed for all, so configure the same feeds on every relay that can own topics.
-feeds: []
+feeds: []                     # origins that the relay reads events from
 #feeds:
 #  - name: scores                       # identifies the feed in logs and in a cluster; unset: its topic or prefix.
 #                                       # Set it when you add a second feed for a topic or prefix. Otherwise both default
 #                                       # names get a URL hash appended, and the first feed loses its resume position
-#    url: https://origin.example/scores # or a list of URLs that serve the same ids, tried in turn
-#    topic: scores/all                  # all its events go here
+#    url: https://origin.example/scores # the origin's URL, or a list of URLs that serve the same ids, tried in turn
+#    topic: scores/all                  # the topic for the feed's events. With a mapping, it may be a list, and have
+#                                       # {path} into the item
 #    http3: false                       # true: connect over HTTP/3; requires https URLs
-#    headers:                           # sent to this scheme, host and port only, even after a redirect
+#    headers:                           # request headers; sent to this scheme, host and port only, even after a
+#                                       # redirect
 #      Authorization: Bearer ${ORIGIN_TOKEN}
 #    retry: 2s                          # initial reconnect backoff, unless the origin sends retry:
 #    idle_timeout: 45s                  # reconnect after this long without a byte
@@ -261,62 +289,68 @@ feeds: []
 #    snapshot: ""                       # the event type that replaces all before it
 #    redirects: []                      # other hosts for redirects and fetches, without headers: HOST, HOST:PORT or *.DOMAIN
 #    ca: ""                             # PEM file: CAs trusted besides the system's
-#    cert: ""                           # PEM files: a client certificate,
-#    key: ""                            # and its private key
+#    cert: ""                           # PEM file with a client certificate
+#    key: ""                            # PEM file with the client certificate's private key
 #  - url: https://origin.example/all
-#    prefix: tickers/                   # each event names its topic, which begins with this
-#  - url: nats://nats.example:4222/SCORES # a JetStream stream, or a list of servers that have it; tls:// requires TLS
+#    prefix: tickers/                   # the start of the names of the feed's topics. With url, each event names its
+#                                       # topic; with template, this selects the topics that the feed serves
+#  - url: nats://nats.example:4222/SCORES # a JetStream stream, or a list of servers that have it; tls:// requires TLS.
+#                                       # ca, cert, key and retry are as above
 #    prefix: scores/                    # a record's subject names its topic: scores.match-42 is scores/match-42
-#    user: relay                        # credentials: user and password,
-#    password: ${NATS_PASSWORD}
-#    token: ""                          # or a token,
-#    creds: ""                          # or a credentials file. ca, cert, key and retry are as above
-#  - template: https://origin.example/live/{name} # in the path or the query: {topic}, or {name}, the topic without the prefix
+#    user: relay                        # user name for NATS or Redis
+#    password: ${NATS_PASSWORD}         # password for NATS or Redis
+#    token: ""                          # a NATS token, in place of user and password
+#    creds: ""                          # a NATS credentials file, in place of a user or token
+#  - template: https://origin.example/live/{name} # the URL of each topic, opened on demand. Its path or query has {topic}, or
+#                                       # {name}, the topic without the prefix
 #    prefix: live/                      # only for topics that begin with this; unset: all topics without another feed
 #    max_pulls: 1000                    # topics that one relay reads at once; those without subscribers are closed first
 #    miss_for: 5s                       # negative cache: how long a missing topic is not requested again
 #    miss_rate: 50                      # sustained requests per second for missing topics
 #  - url: wss://provider.example/stocks
-#    send:                              # after each connect, in order
-#      - login ${ORIGIN_TOKEN}          # a message,
-#      - wait: welcome                  # part of a message to wait for,
-#      - pause: 250ms                   # a time before the next step,
-#      - {every: 10s, text: ping}       # or a message to repeat
+#    send:                              # steps to take on a WebSocket after each connect, in order
+#      - login ${ORIGIN_TOKEN}          # a message to send
+#      - wait: welcome                  # wait for a message that contains this text
+#      - pause: 250ms                   # wait this long before the next step
+#      - text: ping                     # the message that this step sends
+#        every: 10s                     # repeat this step's text at this interval
 #    fail: {status: denied}             # {path: value} marks the provider's errors; "*": anything not empty
 #    each: data                         # path to a message's items; arrays are walked. Unset: the message
 #    topic: ["stocks/{sym}", stocks/all] # one or a list, with {path} into the item or {$.path} into the message
-#    event_key: "{sym}"                 # the event's key
-#    event: "{$.type}"                  # its type; unset: the SSE type
+#    event_key: "{sym}"                 # the event's key, with {path} into the item
+#    event: "{$.type}"                  # the event's type; unset: the SSE type
 #    event_time: "{time}"               # the origin's time of an item, as RFC 3339 or Unix time; shows a late origin
 #    max_message: 8MiB                  # a larger message is dropped, with a gap; max_event limits its items
 #    event_timeout: 0s                  # after this long without an event the feed is down, and reconnects; 0s: never
 #    unmapped_timeout: 0s               # a stream is down after this long with only unmappable messages; 0s: never
 #    updates: merge                     # a key's later items are JSON merge patches; replace: all are whole values
 #  - url: wss://provider.example/tickers?token={login.token}
-#    login:                             # its response supplies {login.PATH} (a JSON value) and {login_header.NAME}
-#      url: https://provider.example/session
-#      method: POST                     # unset: POST with a body, else GET
-#      headers: {X-Api-Key: "${ORIGIN_TOKEN}"}
-#      body: scope=tickers
+#    login:                             # a request for credentials. Its response supplies {login.PATH} (a JSON value)
+#                                       # and {login_header.NAME}
+#      url: https://provider.example/session # URL of the login request
+#      method: POST                     # method of the login request; unset: POST with a body, else GET
+#      headers: {X-Api-Key: "${ORIGIN_TOKEN}"} # headers of the login request
+#      body: scope=tickers              # body of the login request
 #      reuse: true                      # share a response that has expires_in, or any in a poll; false: never
 #    topic: tickers
 #    transform: '{key: .id, data: .}'   # a jq program, in place of each, event_key and event; takes topic, prefix or both
 #  - url: https://origin.example/changes
 #    topic: board
 #    event_key: "{match}"
-#    snapshot_url: https://origin.example/current # all current values; requested at the start and after each gap
-#    snapshot_each: matches             # the path to that response's items; unset: each
+#    snapshot_url: https://origin.example/current # URL of all current values; requested at the start and after each gap
+#    snapshot_each: matches             # the path to the items in the response of snapshot_url; unset: each
 #  - url: wss://provider.example/us
 #    topic: quotes/us
 #    event_key: "{symbol}"
 #    demand:                            # subscribe to the keys that viewers name; a poll has {keys} in its url
 #      subscribe: '{subscribe: .}'      # jq: from an array of keys to messages; a string is sent as it is
-#      unsubscribe: '{unsubscribe: .}'  # the same for keys that are no longer wanted
+#      unsubscribe: '{unsubscribe: .}'  # jq: from an array of keys that are no longer wanted to messages
 #      allow: '^[A-Z.]{1,8}$'           # required: a regular expression for whole keys, since viewers choose them
-#      always: [SPY]                    # subscribed even without viewers
-#      max_keys: 1000                   # the provider's limit; further keys wait
+#      always: [SPY]                    # keys that are subscribed even without viewers
+#      max_keys: 1000                   # the provider's limit of subscribed keys; further keys wait
 #      mirrors: [10.0.0.0/8]            # addresses and networks of mirrors, which are exempt from one client's quota
-#      min_interval: 0s                 # the least time between two messages of subscribe and unsubscribe
+#      min_interval: 0s                 # the least time between two messages of subscribe and unsubscribe, or between
+#                                       # a poll's requests that new keys bring forward
 #      renew: 0s                        # subscribe each key again after this long, if subscriptions lapse; 0s: never
 #  - url: https://provider.example/funds?symbols={keys}
 #    poll: 1m

@@ -20,8 +20,8 @@ var (
 	commentLine = regexp.MustCompile(`^#? {8,}# (.*)$`)
 )
 
-// readReference returns the entries of the reference file by path. The keys of a feed stand in
-// examples that are commented out, where a YAML parser does not find them.
+// readReference returns the entries of the reference file by path. The keys of a list's items stand in
+// examples that are commented out, where a YAML parser does not find them. A key's first comment counts.
 func readReference(reference string) map[string]entry {
 	type level struct {
 		indent int
