@@ -23,6 +23,15 @@ var appScenarios = []scenario{
 		s.setKeys("c")
 		s.showsMarked("a key that it added after the end", ended, screen{Values: values{"c": "3"}})
 	}},
+	{name: "apps/topic-named-twice", play: func(s *stage) {
+		const other = "quotes/other"
+		s.start(rig.Settings{})
+		s.put(quotes, "a", "1")
+		s.put(other, "b", "2")
+		s.follow(command{Topics: []string{quotes, quotes, other}})
+		s.shows("each topic's own values", values{"a": "1"}, values{"a": "1"}, values{"b": "2"})
+		s.check("request each topic once", strings.Count(s.proxy.Connections()[0].URL, "topic=") == 2)
+	}},
 	{name: "apps/calls-while-paused", play: func(s *stage) {
 		s.followKeys(rig.Settings{})
 		s.do("pause")

@@ -14,8 +14,8 @@ import 'src/proof.dart';
 import 'src/replica.dart';
 import 'src/silence.dart';
 
-/// Connects to [relay], such as `https://relay.example`, and follows 1 to 32
-/// [topics] until [Following.close].
+/// Connects to [relay], such as `https://relay.example`, and follows up to 32
+/// [topics] until [Following.close]. With none, the status is [Status.ended].
 ///
 /// [keys] selects up to 1,000 keys, and a trailing `*` makes a prefix. [token]
 /// gets a new token whenever one is needed, or null if the user is logged out.
@@ -34,9 +34,6 @@ Following follow(
   final url = Uri.parse(relay);
   if (!(url.isScheme('http') || url.isScheme('https')) || url.host.isEmpty) {
     throw ArgumentError.value(relay, 'relay', 'must be an http or https URL');
-  }
-  if (topics.isEmpty) {
-    throw ArgumentError.value(topics, 'topics', 'must have at least one');
   }
   if (every != null && every.inMilliseconds <= 0) {
     throw ArgumentError.value(every, 'every', 'must be at least 1 ms');
@@ -211,6 +208,7 @@ class Following {
 
   Topic _topic(String? name) {
     final topics = _replica.topics;
+    if (name == null && topics.isEmpty) return Topic();
     return topics[name ?? topics.keys.first] ??
         (throw ArgumentError.value(name, 'topic', 'is not followed'));
   }
@@ -241,7 +239,7 @@ class Following {
   }
 
   void _awaitNewKeys() {
-    if (_isClosed) return;
+    if (_isClosed || _replica.topics.isEmpty) return;
     _newKeys?.cancel();
     _newKeys = Timer(_newKeyTime, () => _changeMarks(() => _newKeys = null));
   }
@@ -267,6 +265,10 @@ class Following {
   }
 
   void _reconnect([int milliseconds = 0]) {
+    if (_replica.topics.isEmpty) {
+      _status = Status.ended;
+      return;
+    }
     _disconnect(Status.waiting);
     if (_isPaused || _isClosed) return;
     _timer = Timer(Duration(milliseconds: milliseconds), _connect);

@@ -61,7 +61,8 @@ func start(_ command: Command) -> Following? {
     silence: command.silence.map { .milliseconds($0) }, token: token)
   Task {
     for await _ in client.states() {
-      let shown = Dictionary(uniqueKeysWithValues: topics.map { ($0, show(client.state($0))) })
+      let pairs = Set(topics).map { ($0, show(client.state($0))) }
+      let shown = Dictionary(uniqueKeysWithValues: pairs)
       let status = client.status.rawValue
       try write(
         Report(client: command.client, status: status, detail: client.detail, topics: shown))

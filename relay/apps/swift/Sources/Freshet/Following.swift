@@ -4,11 +4,11 @@ import Foundation
   import FoundationNetworking
 #endif
 
-/// Connects to a relay, and follows 1 to 32 topics until `close()`.
+/// Connects to a relay, and follows up to 32 topics until `close()`.
 ///
 /// - Parameters:
 ///   - relay: An http or https URL, such as `https://relay.example`.
-///   - topics: The names of the topics.
+///   - topics: The names of the topics. With none, the status is `ended`.
 ///   - keys: Up to 1,000 keys, where a trailing `*` makes a prefix, or nil for all.
 ///   - delta: Whether to ask for each value as the difference from the last one.
 ///   - every: Asks for only the latest value of each key per interval, such as 500 ms or 2 s.
@@ -28,7 +28,6 @@ public func follow(
   token: (@MainActor () async throws -> String?)? = nil
 ) -> Following {
   precondition(["http", "https"].contains(relay.scheme), "relay must be an http or https URL")
-  precondition(!topics.isEmpty, "follow needs at least one topic")
   precondition(every.map { $0 > .zero } ?? true, "every must be positive")
   precondition(silence.map { $0 > .zero } ?? true, "silence must be positive")
   let options = Options(relay: relay, delta: delta, every: every, session: session, token: token)
@@ -124,6 +123,12 @@ public final class Following {
 
   /// Returns the state of a followed topic, by default the first.
   public func state(_ topic: String? = nil) -> TopicState {
+    if topic == nil && replica.topics.isEmpty {
+      var empty = TopicState()
+      empty.stale = false
+      empty.loading = false
+      return empty
+    }
     guard let known = replica.topics.first(where: { topic == nil || $0.name == topic }) else {
       preconditionFailure("\(topic ?? "") is not followed")
     }
@@ -247,6 +252,10 @@ public final class Following {
   }
 
   private func reconnect(after delay: Duration = .zero, withOrigin: Bool = true) {
+    if replica.topics.isEmpty {
+      phase = .ended
+      return
+    }
     disconnect(.waiting)
     guard !isPaused && !isClosed else { return }
     attempt = Task {

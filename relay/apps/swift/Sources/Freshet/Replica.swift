@@ -100,7 +100,9 @@ struct Replica {
   private var hasPulses = false
 
   init(topics: [String], keys: [String]?) {
-    self.topics = topics.map { Topic(name: $0) }
+    var seen = Set<[UInt8]>()  // by bytes, as the relay compares names
+    let distinct = topics.filter { seen.insert(Array($0.utf8)).inserted }
+    self.topics = distinct.map { Topic(name: $0) }
     filter = keys.map(Filter.init)
   }
 

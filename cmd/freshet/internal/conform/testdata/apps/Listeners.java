@@ -1,4 +1,5 @@
 import freshet.Following;
+import java.util.Arrays;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -10,6 +11,7 @@ public class Listeners {
   public static void main(String[] arguments) throws Exception {
     noListenerRunsAfterClose();
     followersLeaveTheDispatcherToTheApp();
+    noTopicsAreEmptyAndEnded();
     // The JVM exits only if close() has ended every thread.
   }
 
@@ -50,6 +52,23 @@ public class Listeners {
     for (Following following : all) {
       following.close();
     }
+  }
+
+  static void noTopicsAreEmptyAndEnded() throws Exception {
+    Following following = new Following.Builder(new OkHttpClient(), RELAY).follow();
+    following.pause();
+    following.resume();
+    following.setKeys(Arrays.asList("a"));
+    following.refresh();
+    check(following.getStatus() == Following.Status.ENDED, "it connects without topics");
+    CountDownLatch notified = new CountDownLatch(1);
+    following.subscribe(state -> {
+      boolean isMarked = state.stale || state.partial || state.loading;
+      check(state.isEmpty() && !isMarked, "the state of no topics has values or marks");
+      notified.countDown();
+    });
+    check(notified.await(1, TimeUnit.MINUTES), "no listener ran without topics");
+    following.close();
   }
 
   static void check(boolean holds, String fault) {

@@ -6,6 +6,20 @@ import 'package:freshet/freshet.dart';
 Future<void> main() async {
   await pausedSubscriptionGetsOnlyTheNewest();
   await closeEndsStreamsOnTheLastState();
+  await noTopicsAreEmptyAndEnded();
+}
+
+Future<void> noTopicsAreEmptyAndEnded() async {
+  final following = follow('http://127.0.0.1:8080', []);
+  following.pause();
+  following.resume();
+  following.setKeys(['a']);
+  following.refresh();
+  check(following.status == Status.ended, 'it connects without topics');
+  final state = await following.states().first;
+  final isMarked = state.stale || state.partial || state.loading;
+  check(state.isEmpty && !isMarked, 'the state of no topics has values or marks');
+  following.close();
 }
 
 Future<void> pausedSubscriptionGetsOnlyTheNewest() async {

@@ -172,11 +172,8 @@ public final class Following implements Closeable {
       return this;
     }
 
-    /** Connects, and follows 1 to 32 topics until close(). */
+    /** Connects, and follows up to 32 topics until close(). With none, the status is ENDED. */
     public Following follow(String... topics) {
-      if (topics.length == 0) {
-        throw new IllegalArgumentException("follow needs at least one topic");
-      }
       Following following = new Following(this, Arrays.asList(topics));
       if (keys != null) {
         following.awaitNewKeys();
@@ -193,7 +190,7 @@ public final class Following implements Closeable {
   private final boolean delta;
   private final long everyMillis;
   private final Executor executor;
-  private final String firstTopic;
+  private final String firstTopic; // null without topics
   private final ScheduledThreadPoolExecutor timers = new ScheduledThreadPoolExecutor(1);
   private final List<Listener> listeners = new CopyOnWriteArrayList<>();
 
@@ -224,7 +221,7 @@ public final class Following implements Closeable {
     everyMillis = options.everyMillis;
     silence = new Silence(options.silenceMillis, proof);
     executor = options.executor;
-    firstTopic = topics.get(0);
+    firstTopic = topics.isEmpty() ? null : topics.get(0);
     replica = new Replica(topics, options.keys);
     timers.setRemoveOnCancelPolicy(true);
   }
@@ -238,8 +235,11 @@ public final class Following implements Closeable {
     return detail;
   }
 
-  /** Returns the state of the first topic. */
+  /** Returns the state of the first topic, or an empty state if there are no topics. */
   public State state() {
+    if (firstTopic == null) {
+      return new State(new LinkedHashMap<>(), false, false, false);
+    }
     return state(firstTopic);
   }
 
@@ -380,6 +380,10 @@ public final class Following implements Closeable {
   }
 
   private void reconnect(long delayMillis) {
+    if (firstTopic == null) {
+      status = Status.ENDED;
+      return;
+    }
     disconnect(Status.WAITING);
     if (!isPaused) {
       startAttempt(delayMillis);
