@@ -71,6 +71,9 @@ func testFrameworks(t *testing.T, dir string) {
 	s.down.Store(false)
 	allShow("p:not(.marked)", "second 3:2")
 
+	request(t, "POST", s.relay+"/events/scores?key=second&remove=true", "")
+	tab.shows("p:not(.marked, [x-data])", "second -", "second -")
+
 	tab.run("unmountAll()")
 	s.awaitStreams(0)
 }

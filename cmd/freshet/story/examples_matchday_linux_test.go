@@ -101,6 +101,9 @@ func testMatchday(t *testing.T, dir string, kind caches.Kind, segment string) {
 
 	summary("esp/1", "0:0", "finished")
 	allShow("eng/1 1:0 away")
+	summary("eng/1", "2:0", "finished")
+	allShow("No matches right now.")
+	payer.shows("section:not(.marked) h2", "eng/1 2:0 away")
 	payer.run(`plan.click()`)
 	payer.shows("blockquote")
 	for _, tab := range anonymous {
@@ -155,8 +158,8 @@ func wantPaidValuesUncached(t *testing.T, cache string) {
 func TestMatchdayCombinesTheGuides(t *testing.T) {
 	config := readDoc(t, "examples/matchday/relay.yaml")
 	for guide, settings := range map[string]string{
-		"list-and-details.md": "(?s)```yaml\n(views:.*?)```",
-		"tiers.md":            "(?s)\n(  secret:.*?)```",
+		"list-and-details.md": "(?s)\n(views:.*?)```",
+		"tiers.md":            "(?s)\n(  secret:.*?)history:",
 	} {
 		m := regexp.MustCompile(settings).FindStringSubmatch(readDoc(t, "guides/"+guide))
 		if m == nil || !strings.Contains(config, m[1]) {

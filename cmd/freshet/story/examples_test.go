@@ -166,6 +166,8 @@ func testScores(t *testing.T, dir string) {
 	reloaded.shows("[role=status]", "live")
 	score("esp/2", "3:2", "")
 	reloaded.shows("li", "esp/2 3:2 </script>")
+	score("esp/2", "3:2", "&remove=true")
+	reloaded.shows("ul:not(.marked)", "No matches right now.")
 }
 
 func testHook(t *testing.T, dir string) {

@@ -114,6 +114,18 @@ func testTiers(t *testing.T, dir string) {
 	shows("Live prices for bob", "AAPL 3")
 	hasShown("another user", "", "AAPL 3")
 
+	request(t, "POST", relay.URL("plain")+"/events/quotes/us?key=AAPL&remove=true", "")
+	shows("Live prices for bob", "No prices yet.")
+	quote("AAPL", "3")
+
+	// The session ends elsewhere.
+	tab.run(`fetch("/logout", { method: "POST" }).then(() => (window.isLoggedOut = true))`)
+	tab.await("the session has ended", "window.isLoggedOut")
+	request(t, "POST", relay.URL("admin")+"/revoke?subject=bob", "")
+	tab.shows("[role=alert], li", "Please log in again.")
+	click("Log in as Bob")
+	shows("Live prices for bob", "AAPL 3")
+
 	click("Log out")
 	shows("Delayed prices", "AAPL 3", "MSFT 2")
 }

@@ -41,6 +41,7 @@ function List({ cache, segment, initial, onOpen }) {
   /** @type {import("freshet/react").TopicState<Match>} */
   const matches = useTopic("scores/today", { relay: cache, segment, initial });
   const rows = [...matches].sort(([a], [b]) => (a < b ? -1 : 1));
+  const isEmpty = matches.size === 0 && !matches.loading;
   return (
     <>
       <ul className={matches.stale || matches.partial ? "marked" : ""}>
@@ -49,6 +50,7 @@ function List({ cache, segment, initial, onOpen }) {
             <button onClick={() => onOpen(topic)}>{data.home} {data.score} {data.away}</button>
           </li>
         ))}
+        {isEmpty && <li>No matches right now.</li>}
       </ul>
       <div className="warning">Scores may be missing or out of date.</div>
     </>
@@ -58,11 +60,18 @@ function List({ cache, segment, initial, onOpen }) {
 /** @param {{ relay: string, topic: string }} props */
 function Details({ relay, topic }) {
   const details = useTopic(topic, { relay, token });
+  if (details.status === "refused") return <p role="alert" title={details.reason}>Your session has ended.</p>;
+  /** @type {Match | undefined} A finished match leaves the list, so its result is shown here. */
+  const match = details.get("summary")?.data;
+  const placeholder = details.loading ? "Loading..." : "No such match.";
   const commentary = details.get("commentary")?.text ?? "";
   return (
     <>
-      <blockquote className={details.stale || details.partial ? "marked" : ""}>{commentary}</blockquote>
-      <div className="warning">The commentary may be out of date.</div>
+      <section className={details.stale || details.partial ? "marked" : ""}>
+        <h2>{match ? `${match.home} ${match.score} ${match.away}` : placeholder}</h2>
+        <blockquote>{commentary}</blockquote>
+      </section>
+      <div className="warning">The score and the commentary may be out of date.</div>
     </>
   );
 }

@@ -6,6 +6,10 @@ views:
       select($key == "summary")
       | if $remove or .status == "finished" then {key: $topic, remove: true}
         else {key: $topic, data: {home, away, score}} end
+topics:
+  rules:
+    - {match: matches/*, ended: 7d}       # an ended match stays readable for a week
+    - {match: scores/today, key_ttl: 24h} # a match leaves the list a day after its last summary
 
 access:
   public: [scores/*]   # the list; matches/* needs a token

@@ -32,10 +32,12 @@ function Board({ relay, initial, league }) {
   /** @type {import("freshet/react").TopicState<Match>} */
   const matches = useTopic("scores/today", { relay, token, initial, keys: [`matches/${league}*`] });
   const rows = [...matches].sort(([a], [b]) => (a < b ? -1 : 1));
+  const isEmpty = matches.size === 0 && !matches.loading;
   return (
     <>
       <ul className={matches.stale || matches.partial ? "marked" : ""}>
         {rows.map(([key, { data }]) => <li key={key}>{data.home} {data.score} {data.away}</li>)}
+        {isEmpty && <li>No matches right now.</li>}
       </ul>
       <div className="warning">Scores may be missing or out of date.</div>
     </>

@@ -22,6 +22,7 @@ function App() {
   const [user, setUser] = useState(name);
   /** @param {string} [next] */
   async function changeUser(next) {
+    if (next === user) setUser(undefined); // remounts the prices, whose stream may have been refused
     await post(next ? `/login/${next}` : "/logout");
     setUser(next);
   }
@@ -49,6 +50,7 @@ function LivePrices() {
     await post(`/plan/${plan}`);
     quotes.refresh();
   }
+  if (quotes.status === "refused") return <p role="alert" title={quotes.reason}>Please log in again.</p>;
   return (
     <>
       <Prices quotes={quotes} />
@@ -61,11 +63,13 @@ function LivePrices() {
 /** @param {{ quotes: import("freshet/react").TopicState }} props */
 function Prices({ quotes }) {
   const rows = [...quotes].sort(([a], [b]) => (a < b ? -1 : 1));
+  const isEmpty = quotes.size === 0 && !quotes.loading;
   return (
     <>
       <p role="status" className={quotes.status} title={quotes.reason}>{quotes.status}</p>
       <ul className={quotes.stale || quotes.partial ? "marked" : ""}>
         {rows.map(([symbol, { text }]) => <li key={symbol}>{symbol} {text}</li>)}
+        {isEmpty && <li>No prices yet.</li>}
       </ul>
       <div className="warning">Prices may be missing or out of date.</div>
     </>
