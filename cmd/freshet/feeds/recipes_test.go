@@ -30,11 +30,12 @@ var recipeSamples = map[string]struct{ sample, want string }{
 		`{"ok":1} {"trades":[{"symbol":"A","price":2.0,"size":1,"buyer":"b"},{"symbol":"A","price":1.0,"size":5}]}`,
 		`trades/last A {"price":1.0,"size":5}; trades/last A {"price":2.0,"size":1}`},
 	"Removal by a condition": {
-		"data: {\"id\":0}\n\nevent: reset\ndata: [{\"id\":1}]\n\ndata: {\"id\":1,\"status\":\"parked\"}",
+		"data: {\"id\":0}\n\nevent: reset\ndata: [{\"id\":1},{\"id\":2,\"status\":\"parked\"}]\n\ndata: {\"id\":1,\"status\":\"parked\"}",
 		`vehicles 0 {"id":0}; vehicles 1 reset {"id":1}; vehicles 0 remove {"id":0}; vehicles 1 remove {"id":1,"status":"parked"}`},
 	"Ending a topic at full time": {
-		`{"id":7,"status":"FT","home":1,"away":0}`,
-		`matches/7 score {"away":0,"home":1,"id":7,"status":"FT"}; end matches/7; live 7 remove {"away":0,"home":1}`},
+		`{"id":7,"status":"FT","home":1,"away":0} {"id":7,"status":"closed","home":2,"away":0}`,
+		`matches/7 score {"away":0,"home":1,"id":7,"status":"FT"}; live 7 remove {"away":0,"home":1}; ` +
+			`matches/7 score {"away":0,"home":2,"id":7,"status":"closed"}; end matches/7; live 7 remove {"away":0,"home":2}`},
 	"A stale poll": {
 		`{"meta":{"time":2},"games":[{"id":1,"s":2}]} {"meta":{"time":1},"games":[{"id":1,"s":1}]} {"meta":{"time":3},"games":[]}`,
 		`scores/live 1 {"id":1,"s":2}; scores/live 1 remove {"id":1,"s":2}`},
