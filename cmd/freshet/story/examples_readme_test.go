@@ -156,6 +156,8 @@ func TestSparklineExample(t *testing.T) {
 	if got := tab.evaluate(`line.getAttribute("points")`); got != "0,38 180,2" {
 		t.Errorf("the line is %q, and should rise from corner to corner", got)
 	}
+	tab.await("the chart names the times that it covers", `/:\d\d.* to .*:\d\d/.test(period.textContent)`)
 	network.Shut()
 	tab.await("the chart is gone", `caption.textContent.startsWith("No chart") && !line.getAttribute("points")`)
+	tab.await("its times are gone", `period.textContent === ""`)
 }

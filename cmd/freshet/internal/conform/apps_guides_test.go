@@ -94,9 +94,6 @@ func (a app) runWatchlist(t *testing.T, p project) {
 	put := func(symbol, price string) {
 		must(t, relay.Publish(rig.Item{Topic: quotes, Key: symbol, Data: price}))
 	}
-	put("AAPL", "231.10")
-	put("MSFT", "428.50")
-	put("NVDA", "140.25")
 
 	folder := a.create(t, p, relay.Address)
 	must(t, a.toolchain(t, "build-project", folder).Run())
@@ -112,6 +109,10 @@ func (a app) runWatchlist(t *testing.T, p project) {
 		must(t, screen.Await("(?m)^"+regexp.QuoteMeta(line)+"\n\\z", 2*time.Minute))
 	}
 
+	shows("no prices")
+	put("AAPL", "231.10")
+	put("MSFT", "428.50")
+	put("NVDA", "140.25")
 	shows("AAPL 231.10, MSFT 428.50")
 	put("AAPL", "231.20")
 	shows("AAPL 231.20, MSFT 428.50")
