@@ -261,8 +261,8 @@ views: []                     # topics that are derived from others: delayed, co
 #    topic: today                       # the one output topic for all sources. A view has either prefix or topic
 #    every: 1s                          # conflate each source: pass only each key's newest event, at most this often.
 #                                       # Up to 24h; not with delay
-#    transform: '{key: $topic, data: ., remove: $remove}' # a jq program that turns a source's event into output
-#                                       # events; unset: events pass unchanged
+#    transform: 'select($key) | {key: $topic, data: ., remove: $remove}' # a jq program that turns a source's
+#                                       # event into output events; unset: events pass unchanged
 
 # A feed reads an origin by SSE, JSON streaming, polling, WebSocket, Redis or NATS. With "topic", all
 # its events go to one topic. With "prefix", each event names its topic. With "template", each topic has

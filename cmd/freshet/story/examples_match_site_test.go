@@ -119,7 +119,7 @@ type matchSite struct {
 	reloader     *matchVisitor
 }
 
-func newMatchSite(t *testing.T, hasTLS bool) *matchSite {
+func newMatchSite(t *testing.T) *matchSite {
 	s := &matchSite{t: t, open: startBrowser(t), dir: t.TempDir(), replies: child.NewTranscript()}
 	free, err := child.FreeAddresses(2)
 	if err != nil {
@@ -128,19 +128,17 @@ func newMatchSite(t *testing.T, hasTLS bool) *matchSite {
 	s.plain, s.public = free[0], free[1]
 	s.startRelay("7d")
 	s.startBackend()
-	relay := "http://" + s.plain
-	if hasTLS {
-		relay = "https://" + s.public
-	}
+	relay := "https://" + s.public
 	s.url, s.lateURL = s.serve(relay), s.serve(relay)
 	s.reloader = s.visit("a reloaded page", s.url)
 	return s
 }
 
 // startRelay starts the relay, with ended in place of the rules' seven days. The default hour is a second.
+// The commentary has the short age that the guide offers for deleted text.
 func (s *matchSite) startRelay(ended string) {
 	shorter := strings.NewReplacer("event_timeout: 30s", "event_timeout: "+matchTimeout.String(),
-		"age: 1m", "age: 1s", "ended: 7d", "ended: "+ended, "dir: history", "dir: "+filepath.Join(s.dir, "history"))
+		"commentary/*,", "commentary/*, age: 1s,", "ended: 7d", "ended: "+ended, "dir: history", "dir: "+filepath.Join(s.dir, "history"))
 	config := filepath.Join(s.dir, "relay.yaml")
 	if err := os.WriteFile(config, []byte(shorter.Replace(readDoc(s.t, "examples/match-page/relay.yaml"))), 0o600); err != nil {
 		s.t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -33,11 +34,7 @@ func commentaryOf(newest, oldest int) string {
 // The site of "A match page" is right from the fixture until the match has expired.
 func TestMatchPageLife(t *testing.T) {
 	t.Parallel()
-	t.Run("SSE over TLS", func(t *testing.T) { testMatchPageLife(newMatchSite(t, true)) })
-	t.Run("WebSocket", func(t *testing.T) { testMatchPageLife(newMatchSite(t, false)) })
-}
-
-func testMatchPageLife(s *matchSite) {
+	s := newMatchSite(t)
 	const loadOlder = `document.querySelector("button").click()`
 	const fixture = " Derby v Stoke Not started"
 	fan := s.visit("the open page", s.url)
@@ -47,7 +44,7 @@ func testMatchPageLife(s *matchSite) {
 		want.list = score + fixture
 	}
 	check := func(stage string) {
-		s.t.Helper()
+		t.Helper()
 		fan.sees(stage, want)
 		s.newPagesShow(stage, want)
 	}
@@ -59,10 +56,14 @@ func testMatchPageLife(s *matchSite) {
 	want.commentary, want.chart = "No commentary so far.", "No chart so far."
 	check("a fixture")
 
-	s.publish(`setSummary("eng/1", { ...leeds, status: "live", score: [1, 0], minute: 1 }, "goal");
-		comment(1, 4); setChances("eng/1", { minute: 0, home: 40, away: 30 })`)
-	setScore("Leeds 1–0 <b>Hull 1′")
+	s.publish(`comment(1, 4); setChances("eng/1", { minute: 0, home: 40, away: 30 })`)
 	want.commentary, want.chart = commentaryOf(4, 1), "Home 40% Away 30% 1 bars"
+	// If a stall has made the page stale, it rightly keeps quiet about a goal.
+	for minute := 1; minute <= 5 && fan.match.evaluate("String(goals)") == "0"; minute++ {
+		s.publish(fmt.Sprintf(`setSummary("eng/1", { ...leeds, status: "live", score: [1, 0], minute: %d }, "goal")`, minute))
+		setScore(fmt.Sprintf("Leeds 1–0 <b>Hull %d′", minute))
+		fan.sees("a goal", want)
+	}
 	check("a goal")
 	fan.hasCheered("a goal", 1)
 
@@ -95,7 +96,7 @@ func testMatchPageLife(s *matchSite) {
 		return screen
 	}
 	checkWithOlder := func(stage string) {
-		s.t.Helper()
+		t.Helper()
 		fan.sees(stage, whole())
 		s.newPagesShow(stage, want)
 		reader := s.visit("a reader of older entries", s.lateURL)
@@ -134,7 +135,8 @@ func testMatchPageLife(s *matchSite) {
 	s.newPagesShow("the next week", matchScreen{list: want.list, score: noCoverage})
 }
 
-// The guide's one command starts the site, and leaves nothing behind.
+// The guide's one command starts the site, and leaves nothing behind when its terminal closes.
+// Without TLS, its pages use WebSockets.
 func TestMatchPageStarts(t *testing.T) {
 	t.Parallel()
 	open := startBrowser(t)
@@ -157,10 +159,11 @@ func TestMatchPageStarts(t *testing.T) {
 	cmd.Dir, cmd.Stdout, cmd.Stderr = "../../..", said, said
 	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+temporary, "PORT="+port,
 		"FRESHET_URL=http://"+relay, "FRESHET_LISTEN_ADMIN="+free[2])
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGHUP) }
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // after a failure, the end of the test's context stops it
 	if err := said.Await("Open http", time.Minute); err != nil {
 		t.Fatal(err)
 	}

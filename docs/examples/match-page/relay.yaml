@@ -14,7 +14,7 @@ views:
 topics:
   rules:
     - {match: matches/*, ended: 7d, event_timeout: 30s}
-    - {match: commentary/*, ended: 7d, event_timeout: 30s, age: 1m, keys: 5000, bytes: 8MiB}
+    - {match: commentary/*, ended: 7d, event_timeout: 30s, keys: 5000, bytes: 8MiB}
     - {match: chances/*, event_timeout: 30s}
     - {match: chart/*, ended: 7d}
     - {match: scores/today, keys: 5000, bytes: 8MiB}

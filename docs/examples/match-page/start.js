@@ -21,8 +21,7 @@ relay.on("close", (status) => {
   rmSync(folder, { recursive: true });
   process.exit(status ? 1 : process.exitCode);
 });
-process.on("SIGINT", () => relay.kill());
-process.on("SIGTERM", () => relay.kill());
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => relay.kill());
 
 await new Promise((resolve) => {
   for (const output of [relay.stdout, relay.stderr]) {

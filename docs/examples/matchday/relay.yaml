@@ -9,7 +9,7 @@ views:
 topics:
   rules:
     - {match: matches/*, ended: 7d}       # an ended match stays readable for a week
-    - {match: scores/today, key_ttl: 24h} # a match leaves the list a day after its last summary
+    - {match: scores/today, key_ttl: 7d}  # a match leaves the list a week after its last summary
 
 access:
   public: [scores/*]   # the list; matches/* needs a token

@@ -16,5 +16,6 @@ function announceGoal() {
 
 match.subscribe((state) => show(section, state, draw));
 match.on("goal", () => {
-  if (!match.state().stale) announceGoal();
+  const { stale, loading } = match.state();
+  if (!stale && !loading) announceGoal();
 });

@@ -1,0 +1,53 @@
+package story
+
+import (
+	"encoding/json"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The manual advises heartbeats, so the programs of its lists must leave their rows alone.
+func TestListsOfTheReferenceSkipHeartbeats(t *testing.T) {
+	t.Parallel()
+	for _, page := range []string{"views.md", "configuration.md"} {
+		program := regexp.MustCompile(`transform: '.*key: \$topic.*?}'`).FindString(readDoc(t, "reference/"+page))
+		config := filepath.Join(t.TempDir(), "relay.yaml")
+		if err := os.WriteFile(config, []byte("views: [{match: matches/*, topic: list, "+program+"}]"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		events := startRelay(t, "-config", config, "-plain", "127.0.0.1:0").URL("plain") + "/events/"
+		request(t, "POST", events+"matches/1?key=summary", `{"home":"Leeds"}`)
+		logUpTo(t, events+"list", "Leeds")
+		request(t, "POST", events+"matches/1?event=heartbeat", "{}")
+		request(t, "POST", events+"matches/1?key=summary", `{"home":"Hull"}`)
+		if log := logUpTo(t, events+"list", "Hull"); len(log) != 2 {
+			t.Errorf("%s: the list has the events %q, want only the two summaries", page, log)
+		}
+	}
+}
+
+// logUpTo waits until a topic's last event contains a text, and returns its log.
+func logUpTo(t *testing.T, url, text string) []struct{ Data string } {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		response, err := http.Get(url + "?from=oldest&format=json")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var page struct{ Events []struct{ Data string } }
+		err = json.NewDecoder(response.Body).Decode(&page)
+		response.Body.Close()
+		if err != nil || time.Now().After(deadline) {
+			t.Fatalf("%s has %q (%v), and should end with %q", url, page.Events, err, text)
+		}
+		count := len(page.Events)
+		if count > 0 && strings.Contains(page.Events[count-1].Data, text) {
+			return page.Events
+		}
+	}
+}
