@@ -56,6 +56,11 @@ func TestMatchPageLife(t *testing.T) {
 	want.commentary, want.chart = "No commentary so far.", "No chart so far."
 	check("a fixture")
 
+	s.publish(`comment(1, 1)`)
+	fan.match.shows(".text", "#1")
+	s.publish(`deleteEntry("eng/1", 1)`)
+	fan.sees("the only entry is deleted", want)
+
 	s.publish(`comment(1, 4); setChances("eng/1", { minute: 0, home: 40, away: 30 })`)
 	want.commentary, want.chart = commentaryOf(4, 1), "Home 40% Away 30% 1 bars"
 	// If a stall has made the page stale, it rightly keeps quiet about a goal.
@@ -75,7 +80,11 @@ func TestMatchPageLife(t *testing.T) {
 	s.publish(`isAlive = false`)
 	fan.sees("a dead backend", want.dimmed())
 	s.newPagesShow("a dead backend", want.dimmed())
-	s.publish(`replaceCommentary("eng/1", [{ number: 1, text: "one" }, { number: 4, text: "#4" }]); isAlive = true`)
+	s.publish(`restoreMatches([{ id: "eng/2", summary: derby, entries: [] }, {
+		id: "eng/1", summary: { ...leeds, status: "half-time", score: [1, 0] }, chances: { minute: 44, home: 60, away: 20 },
+		entries: [{ number: 1, text: "one" }, { number: 4, text: "#4" }] }]); isAlive = true`)
+	setScore("Leeds 1–0 <b>Hull Half-time")
+	want.chart = "Home 60% Away 20% 2 bars"
 	const edited = "#4 one"
 	want.commentary = edited
 	fan.sees("the backend is back", want)
@@ -127,6 +136,11 @@ func TestMatchPageLife(t *testing.T) {
 	want.list = "Derby v Luton Not started"
 	checkWithOlder("the next day")
 	fan.hasCheered("the next day", 1)
+
+	request(t, "DELETE", "http://"+s.plain+"/events/commentary/eng/1?forget=true", "")
+	s.reloader.match.reload()
+	s.reloader.match.await("an erased commentary has no warning", `read("commentary") == "" &&
+		getComputedStyle(commentary, "::after").content.includes("Not available") && commentary.innerText == "Commentary"`)
 
 	s.stopRelay()
 	s.startRelay("1s")

@@ -2,9 +2,10 @@
 // FRESHET_URL names the relay, and FRESHET_TOKEN is the publish token.
 import { createPublisher } from "../../../origin/publisher/index.js"; // in your project: "freshet/publisher"
 
-/** @import { Chances, Entry, Summary } from "./types.js" */
+/** @import { Chances, Entry, Match, Summary } from "./types.js" */
 
 const ENTRIES_PER_PAGE = 10;
+const ITEMS_PER_SNAPSHOT = 10_000; // half of the relay's limit, which leaves room for one more commentary
 
 export const publisher = createPublisher({ retryFor: Infinity });
 
@@ -53,18 +54,6 @@ export function deleteEntry(id, number) {
 }
 
 /**
- * Makes the commentary equal to your database's, as after a crash of the backend.
- * @param {string} id
- * @param {Entry[]} entries all that are not deleted
- */
-export function replaceCommentary(id, entries) {
-  const topic = `commentary/${id}`;
-  const items = entries.map((entry) => ({ topic, key: keyOf(entry.number), data: entry }));
-  const newest = Math.max(1, ...entries.map((entry) => entry.number));
-  publisher.snapshot([...items, { topic, key: "newest-page", data: pageOf(newest), remove: !entries.length }]);
-}
-
-/**
  * @param {string} id
  * @param {Chances} chances
  */
@@ -87,4 +76,33 @@ export function sendHeartbeat(ids) {
  */
 export function closeMatch(id) {
   publisher.publish({ topic: topicsOf(id), end: true });
+}
+
+/** @param {Match} match */
+function commentaryItems({ id, entries }) {
+  const topic = `commentary/${id}`;
+  const items = entries.map((entry) => ({ topic, key: keyOf(entry.number), data: entry }));
+  const newest = Math.max(1, ...entries.map((entry) => entry.number));
+  return [...items, { topic, key: "newest-page", data: pageOf(newest) }];
+}
+
+/**
+ * Makes the topics equal to your database, as after a crash of the backend. Each snapshot takes a
+ * round trip, during which new goals wait, so many matches share one.
+ * @param {Match[]} matches all that are announced and not closed
+ */
+export function restoreMatches(matches) {
+  for (const { id, summary, chances } of matches) {
+    setSummary(id, summary);
+    if (chances) setChances(id, chances);
+  }
+  let items = [];
+  for (const match of matches) {
+    items.push(...commentaryItems(match));
+    if (items.length >= ITEMS_PER_SNAPSHOT) {
+      publisher.snapshot(items);
+      items = [];
+    }
+  }
+  if (items.length) publisher.snapshot(items);
 }

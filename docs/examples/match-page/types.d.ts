@@ -26,3 +26,12 @@ export interface Chances {
   home: number;
   away: number;
 }
+
+/** What your database has of a match. */
+export interface Match {
+  id: string;
+  summary: Summary;
+  /** All entries that are not deleted, with "corrected" where it applies. */
+  entries: Entry[];
+  chances?: Chances;
+}

@@ -11,7 +11,7 @@ function draw(state) {
   const points = [...state.values()].map(({ data }) => data);
   points.sort((a, b) => a.minute - b.minute);
   const newest = points.at(-1);
-  if (!newest) return;
+  if (!newest) return false;
 
   const lastMinute = Math.max(90, Math.floor(newest.minute));
   section.style.setProperty("--bars", `${lastMinute + 1}`);
@@ -24,6 +24,7 @@ function draw(state) {
   find(".home", section).textContent = `Home ${Math.round(newest.home)}%`;
   find(".draw", section).textContent = `Draw ${Math.round(100 - newest.home - newest.away)}%`;
   find(".away", section).textContent = `Away ${Math.round(newest.away)}%`;
+  return true;
 }
 
-followState(`chart/chances/${matchID}`).subscribe((state) => show(section, state, () => draw(state)));
+followState(section, `chart/chances/${matchID}`).subscribe((state) => show(section, state, () => draw(state)));

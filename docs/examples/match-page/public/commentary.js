@@ -5,7 +5,7 @@ import { drawRows, find, followState, matchID, show } from "./live.js";
 
 const section = find("#commentary");
 const older = find("button", section);
-const commentary = followState(`commentary/${matchID}`, ["newest-page"]);
+const commentary = followState(section, `commentary/${matchID}`, ["newest-page"]);
 let oldestPage = Infinity;
 
 // The page before the newest is there because the newest may have only one entry. The page after
@@ -29,7 +29,9 @@ function draw() {
     find(".text", row).textContent = text;
     find("small", row).hidden = !corrected;
   });
-  older.hidden = oldestPage === 0;
+  const hasOlder = commentary.state().has("newest-page") && oldestPage > 0;
+  older.hidden = !hasOlder;
+  return entries.length > 0 || hasOlder;
 }
 
 commentary.subscribe(() => {

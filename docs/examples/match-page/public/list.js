@@ -17,6 +17,7 @@ function draw(state) {
     find("a", row).setAttribute("href", `match.html?match=${encodeURIComponent(id)}`);
     drawSummary(row, data);
   });
+  return state.size > 0;
 }
 
-followState("scores/today").subscribe((state) => show(section, state, () => draw(state)));
+followState(section, "scores/today").subscribe((state) => show(section, state, () => draw(state)));

@@ -13,11 +13,15 @@ const requested = new URLSearchParams(location.search).get("match") ?? "";
 export const matchID = /^[\w:-]+(\/[\w:-]+)*$/.test(requested) ? requested : "none";
 
 /**
+ * Follows the topic that a section shows. The relay refuses a topic that was erased.
+ * @param {HTMLElement} section
  * @param {string} topic
  * @param {string[]} [keys]
  */
-export function followState(topic, keys) {
-  return follow(topic, { relay, transport, from: "state", keys });
+export function followState(section, topic, keys) {
+  const following = follow(topic, { relay, transport, from: "state", keys });
+  following.on("status", (status) => section.classList.toggle("refused", status === "refused"));
+  return following;
 }
 
 /**
@@ -32,13 +36,13 @@ export function find(selector, parent = document) {
  * Shows a state's marks in a section, and draws its values once they have loaded.
  * @param {HTMLElement} section
  * @param {State} state
- * @param {() => void} draw
+ * @param {() => boolean} draw returns whether there is anything to show
  */
 export function show(section, state, draw) {
   section.classList.toggle("marked", state.stale || state.partial);
   if (state.loading) return;
-  section.dataset.state = state.size ? "filled" : "empty";
-  draw();
+  const hasValues = draw();
+  section.dataset.state = hasValues ? "filled" : "empty";
 }
 
 /**

@@ -3,11 +3,13 @@ import { find, followState, matchID, show } from "./live.js";
 import { drawSummary } from "./summary.js";
 
 const section = find("#score");
-const match = followState(`matches/${matchID}`, ["summary"]);
+const match = followState(section, `matches/${matchID}`, ["summary"]);
 
 function draw() {
   const summary = match.state().get("summary")?.data;
-  if (summary) drawSummary(section, summary);
+  if (!summary) return false;
+  drawSummary(section, summary);
+  return true;
 }
 
 function announceGoal() {
