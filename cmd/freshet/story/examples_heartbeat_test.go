@@ -2,13 +2,13 @@ package story
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 )
 
 // The manual advises heartbeats, so the programs of its lists must leave their rows alone.
@@ -34,20 +34,18 @@ func TestListsOfTheReferenceSkipHeartbeats(t *testing.T) {
 // logUpTo waits until a topic's last event contains a text, and returns its log.
 func logUpTo(t *testing.T, url, text string) []struct{ Data string } {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	var page struct{ Events []struct{ Data string } }
+	eventually(t, url+" ends with "+text, func() (string, bool) {
 		response, err := http.Get(url + "?from=oldest&format=json")
 		if err != nil {
 			t.Fatal(err)
 		}
-		var page struct{ Events []struct{ Data string } }
-		err = json.NewDecoder(response.Body).Decode(&page)
-		response.Body.Close()
-		if err != nil || time.Now().After(deadline) {
-			t.Fatalf("%s has %q (%v), and should end with %q", url, page.Events, err, text)
+		defer response.Body.Close()
+		if err := json.NewDecoder(response.Body).Decode(&page); err != nil {
+			t.Fatal(err)
 		}
 		count := len(page.Events)
-		if count > 0 && strings.Contains(page.Events[count-1].Data, text) {
-			return page.Events
-		}
-	}
+		return fmt.Sprint(page.Events), count > 0 && strings.Contains(page.Events[count-1].Data, text)
+	})
+	return page.Events
 }

@@ -78,16 +78,11 @@ func (v *matchVisitor) sees(stage string, want matchScreen) {
 	if strings.HasPrefix(want.score, noCoverage) {
 		wanted[2] = "" // the page hides the widget
 	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	eventually(t, stage+": "+v.name, func() (string, bool) {
 		got := append(v.list.strings(`[read("list")]`), v.match.strings(readMatch)...)
 		diff := cmp.Diff(wanted, got)
-		if diff == "" {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %s (-want +got):\n%s", stage, v.name, diff)
-		}
-	}
+		return "different (-want +got):\n" + diff, diff == ""
+	})
 }
 
 func (v *matchVisitor) hasCheered(stage string, goals int) {
@@ -217,18 +212,16 @@ func (s *matchSite) newPagesShow(stage string, want matchScreen) {
 // awaitGone waits until a JSON response of the relay lacks a text.
 func (s *matchSite) awaitGone(query, text string) {
 	s.t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	eventually(s.t, query+" lacks "+text, func() (string, bool) {
 		response, err := http.Get("http://" + s.plain + "/events/" + query + "&format=json")
 		if err != nil {
 			s.t.Fatal(err)
 		}
+		defer response.Body.Close()
 		body, err := io.ReadAll(response.Body)
-		response.Body.Close()
-		if err != nil || response.StatusCode != http.StatusOK || time.Now().After(deadline) {
-			s.t.Fatalf("%s should lack %q, but is %s (%v): %.500s", query, text, response.Status, err, body)
+		if err != nil || response.StatusCode != http.StatusOK {
+			s.t.Fatalf("%s: %s (%v): %.500s", query, response.Status, err, body)
 		}
-		if !strings.Contains(string(body), text) {
-			return
-		}
-	}
+		return fmt.Sprintf("%.500s", body), !strings.Contains(string(body), text)
+	})
 }

@@ -3,7 +3,6 @@ package story
 import (
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -158,21 +157,12 @@ func TestMatchPageStarts(t *testing.T) {
 	if len(blocks) != 1 {
 		t.Fatalf("the guide has %d blocks of commands, and this test runs one", len(blocks))
 	}
-	free, err := child.FreeAddresses(3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	relay, site := free[0], free[1]
-	_, port, _ := strings.Cut(site, ":")
-	bin, temporary := t.TempDir(), t.TempDir()
-	if err := os.Symlink(relayCommand(t).Path, filepath.Join(bin, "freshet")); err != nil {
-		t.Fatal(err)
-	}
+	relay, site, environ := exampleEnvironment(t)
+	temporary := t.TempDir()
 	said := child.NewTranscript()
 	cmd := exec.CommandContext(t.Context(), "bash", "-c", "exec "+blocks[0][1])
 	cmd.Dir, cmd.Stdout, cmd.Stderr = "../../..", said, said
-	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+temporary, "PORT="+port,
-		"FRESHET_URL=http://"+relay, "FRESHET_LISTEN_ADMIN="+free[2])
+	cmd.Env = append(environ, "TMPDIR="+temporary)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGHUP) }
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

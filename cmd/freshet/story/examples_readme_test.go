@@ -69,9 +69,9 @@ func buildExamples(t *testing.T) string {
 	return filepath.Join(checkout, "docs/examples")
 }
 
-// runExample types the commands under a heading of the README, with free ports. It returns the
-// addresses of the relay and the site.
-func runExample(t *testing.T, dir, heading string) (relay, site string) {
+// exampleEnvironment returns free addresses for an example's relay and site, and an environment that
+// selects them and has freshet on the PATH.
+func exampleEnvironment(t *testing.T) (relay, site string, environ []string) {
 	t.Helper()
 	free, err := child.FreeAddresses(3)
 	if err != nil {
@@ -83,8 +83,16 @@ func runExample(t *testing.T, dir, heading string) (relay, site string) {
 		t.Fatal(err)
 	}
 	_, port, _ := strings.Cut(site, ":")
-	environ := append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "PORT="+port,
+	environ = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "PORT="+port,
 		"FRESHET_LISTEN_PLAIN="+relay, "FRESHET_LISTEN_ADMIN="+free[2], "FRESHET_URL=http://"+relay)
+	return relay, site, environ
+}
+
+// runExample types the commands under a heading of the README, with free ports. It returns the
+// addresses of the relay and the site.
+func runExample(t *testing.T, dir, heading string) (relay, site string) {
+	t.Helper()
+	relay, site, environ := exampleEnvironment(t)
 
 	for line := range strings.Lines(strings.ReplaceAll(exampleCommands(t, heading), "127.0.0.1:8080", relay)) {
 		said := child.NewTranscript()
@@ -93,6 +101,7 @@ func runExample(t *testing.T, dir, heading string) (relay, site string) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+		var err error
 		switch {
 		case strings.Contains(line, "freshet run") || strings.Contains(line, "node dist/"):
 			t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test's context kills it

@@ -88,7 +88,7 @@ function commentaryItems({ id, entries }) {
 
 /**
  * Makes the topics equal to your database, as after a crash of the backend. Each snapshot takes a
- * round trip, during which new goals wait, so many matches share one.
+ * round trip, during which new goals wait, so many matches share a snapshot.
  * @param {Match[]} matches all that are announced and not closed
  */
 export function restoreMatches(matches) {

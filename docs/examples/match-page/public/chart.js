@@ -27,4 +27,4 @@ function draw(state) {
   return true;
 }
 
-followState(section, `chart/chances/${matchID}`).subscribe((state) => show(section, state, () => draw(state)));
+followState(section, `chart/chances/${matchID}`).subscribe((state) => show(section, state, draw));

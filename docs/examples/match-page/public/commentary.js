@@ -1,6 +1,7 @@
 // The commentary. An entry's key is PAGE/NUMBER, and the key "newest-page" says where to begin.
 import { drawRows, find, followState, matchID, show } from "./live.js";
 
+/** @import { State } from "/freshet.js" */
 /** @import { Entry } from "../types.js" */
 
 const section = find("#commentary");
@@ -8,8 +9,8 @@ const older = find("button", section);
 const commentary = followState(section, `commentary/${matchID}`, ["newest-page"]);
 let oldestPage = Infinity;
 
-// The page before the newest is there because the newest may have only one entry. The page after
-// it is there so that its first entry comes without a further request.
+// Follows at least the last two pages, because the newest may have only one entry. It also follows
+// the next page in advance, so that new entries need no further request.
 function followPages() {
   const newestPage = commentary.state().get("newest-page")?.data;
   if (newestPage === undefined) return;
@@ -19,8 +20,9 @@ function followPages() {
   commentary.setKeys(keys);
 }
 
-function draw() {
-  const events = [...commentary.state().values()].filter(({ key }) => key !== "newest-page");
+/** @param {State} state */
+function draw(state) {
+  const events = [...state.values()].filter(({ key }) => key !== "newest-page");
   /** @type {Entry[]} */
   const entries = events.map(({ data }) => data);
   entries.sort((a, b) => b.number - a.number);
@@ -29,7 +31,7 @@ function draw() {
     find(".text", row).textContent = text;
     find("small", row).hidden = !corrected;
   });
-  const hasOlder = commentary.state().has("newest-page") && oldestPage > 0;
+  const hasOlder = state.has("newest-page") && oldestPage > 0;
   older.hidden = !hasOlder;
   return entries.length > 0 || hasOlder;
 }

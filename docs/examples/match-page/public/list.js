@@ -20,4 +20,4 @@ function draw(state) {
   return state.size > 0;
 }
 
-followState(section, "scores/today").subscribe((state) => show(section, state, () => draw(state)));
+followState(section, "scores/today").subscribe((state) => show(section, state, draw));

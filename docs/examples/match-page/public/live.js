@@ -36,12 +36,12 @@ export function find(selector, parent = document) {
  * Shows a state's marks in a section, and draws its values once they have loaded.
  * @param {HTMLElement} section
  * @param {State} state
- * @param {() => boolean} draw returns whether there is anything to show
+ * @param {(state: State) => boolean} draw returns whether there is anything to show
  */
 export function show(section, state, draw) {
   section.classList.toggle("marked", state.stale || state.partial);
   if (state.loading) return;
-  const hasValues = draw();
+  const hasValues = draw(state);
   section.dataset.state = hasValues ? "filled" : "empty";
 }
 

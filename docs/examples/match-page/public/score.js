@@ -2,11 +2,14 @@
 import { find, followState, matchID, show } from "./live.js";
 import { drawSummary } from "./summary.js";
 
+/** @import { State } from "/freshet.js" */
+
 const section = find("#score");
 const match = followState(section, `matches/${matchID}`, ["summary"]);
 
-function draw() {
-  const summary = match.state().get("summary")?.data;
+/** @param {State} state */
+function draw(state) {
+  const summary = state.get("summary")?.data;
   if (!summary) return false;
   drawSummary(section, summary);
   return true;
