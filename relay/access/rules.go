@@ -39,6 +39,9 @@ func (a *Authorizer) newRules(c Config, before *rules) (*rules, error) {
 			MaxIdleConnsPerHost:    a.host.Questions,
 			IdleConnTimeout:        time.Minute,
 			MaxResponseHeaderBytes: 64 << 10,
+
+			// A timeout resets only an HTTP/2 stream. Pings end a dead connection.
+			HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 10 * time.Second},
 		}
 	}
 	rs := &rules{Authorizer: a, config: c, public: c.Public}
