@@ -22,7 +22,8 @@ var topicsCommand = &cli.Command{
 	Summary: "list the topics of a relay or cluster",
 	Details: `Lists topics by name. EVENTS, KEYS and BYTES are what a topic retains. VIEWERS is the sum over
 all relays. RULE is the matching entry of topics.rules. AGE is the time since the last event.
-SOURCE is "down" if viewers are told that the topic's source is down, or would be.
+SOURCE is "down" if viewers are told that the topic's source is down, or would be, and otherwise
+empty. It repeats "ended" and "partial", as in "down,partial", so a row always ends with those.
 
 ` + cli.AdminHelp,
 	Define: func(flags *flag.FlagSet) cli.Action {
@@ -79,7 +80,8 @@ func fetchTopics(ctx context.Context, t *cli.Terminal, admin *cli.Admin, q catal
 }
 
 func writeTopics(w io.Writer, topics []catalog.Topic) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tEVENTS\tKEYS\tBYTES\tVIEWERS\tRULE\tAGE\tSTATUS\tSOURCE")
 	for _, t := range topics {
 		age, status := "-", "open"
@@ -92,11 +94,31 @@ func writeTopics(w io.Writer, topics []catalog.Topic) error {
 		if t.Partial {
 			status += ",partial"
 		}
-		source := "-" // not "up": without an event_timeout, nothing notices a dead publisher
-		if t.Down {
-			source = "down"
-		}
-		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", t.Topic, t.Events, t.Keys, t.Bytes, t.Viewers, cmp.Or(t.Rule, "-"), age, status, source)
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", t.Topic, t.Events, t.Keys, t.Bytes, t.Viewers, cmp.Or(t.Rule, "-"), age, status, sourceColumn(t))
 	}
-	return table.Flush()
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	for row := range strings.Lines(text.String()) {
+		if _, err := fmt.Fprintln(w, strings.TrimRight(row, " \n")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sourceColumn returns a row's last cell. Scripts look for "ended" and "partial" at the end of a row, as
+// the runbook does.
+func sourceColumn(t catalog.Topic) string {
+	if !t.Down {
+		return "" // not "up": without an event_timeout, nothing notices a dead publisher
+	}
+	source := "down"
+	if t.Ended {
+		source += ",ended"
+	}
+	if t.Partial {
+		source += ",partial"
+	}
+	return source
 }
