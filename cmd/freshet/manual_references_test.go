@@ -75,8 +75,7 @@ var namedByReleases = []string{
 	"sizing.md",
 }
 
-// upgradingAnchors are the headings that released manuals link to. One whose text has moved stays, with a
-// link to the new place.
+// upgradingAnchors are the headings that released manuals link to, and that apply to every release.
 var upgradingAnchors = []string{
 	"upgrading-older.md#rolling-back",
 	"upgrading-older.md#unsafe-with-an-older-release",
@@ -84,15 +83,8 @@ var upgradingAnchors = []string{
 	"upgrading.md#a-cluster",
 	"upgrading.md#a-single-relay",
 	"upgrading.md#features-that-wait-for-the-last-relay",
-	"upgrading.md#from-040-to-050",
-	"upgrading.md#from-050-to-060",
-	"upgrading.md#from-060-to-070",
-	"upgrading.md#from-070-to-080",
-	"upgrading.md#from-080-to-090",
-	"upgrading.md#from-090-to-0100",
 	"upgrading.md#incompatible-releases",
 	"upgrading.md#rolling-back",
-	"upgrading.md#unsafe-with-an-older-release",
 }
 
 // The pages and headings that a release or the current source names outside the manual exist.
