@@ -7,7 +7,8 @@
 //	follow    exchanges the state with other relays domain_peers.go
 //	store     writes the state to the folder        folder.go
 //
-// Handshakes only read that state. So clients cause neither an order nor a request between relays.
+// Handshakes only read that state, or a response in the folder. So clients cause neither an order nor
+// a request between relays.
 //
 // # In a cluster
 //
@@ -22,6 +23,11 @@
 //
 // Each relay has an account of its own. A certificate's key travels only in answers, over the
 // cluster's authenticated connections.
+//
+// # In a shared folder
+//
+// Relays outside a cluster, such as mirrors, can share a folder. It has the response to the current
+// challenge. They renew at random times, so normally the first orders, and the others load its certificate.
 package acme
 
 import (
@@ -29,6 +35,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -55,6 +62,7 @@ type Client struct {
 	authority *authority
 	folder    folder
 	domains   []*domain
+	jitter    float64 // random, from 0 to 1: the fraction of the longest renewalDelay
 }
 
 // New returns a Client. It writes no file and contacts nobody.
@@ -63,7 +71,7 @@ func New(settings config.ACME, log *slog.Logger) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{authority: ca, folder: folderOf(settings)}
+	c := &Client{authority: ca, folder: folderOf(settings), jitter: rand.Float64()}
 	for _, name := range settings.Domains {
 		if c.find(name) == nil {
 			c.domains = append(c.domains, newDomain(c, name, log))

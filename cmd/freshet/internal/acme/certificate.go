@@ -110,7 +110,7 @@ func (c *certificate) isOverdue() bool {
 
 // challengeCertificate returns the response to a challenge (RFC 8737, section 3). The library's function
 // needs the account key, which only the ordering relay has.
-func challengeCertificate(name, keyAuthorization string) (*tls.Certificate, error) {
+func challengeCertificate(name, keyAuthorization string) (*certificate, error) {
 	sum := sha256.Sum256([]byte(keyAuthorization))
 	value, err := asn1.Marshal(sum[:])
 	if err != nil {
@@ -134,5 +134,9 @@ func challengeCertificate(name, keyAuthorization string) (*tls.Certificate, erro
 	if err != nil {
 		return nil, err
 	}
-	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
+	text, err := encodePEM(key, [][]byte{der})
+	if err != nil {
+		return nil, err
+	}
+	return parseCertificate(text, name)
 }

@@ -3,7 +3,6 @@ package acme
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -24,7 +23,7 @@ type domain struct {
 	mu         sync.Mutex
 	current    *certificate // nil = none yet
 	attempts   attempts
-	response   *tls.Certificate // to attempts.Challenge; nil = not made yet
+	response   *certificate     // to attempts.Challenge; nil = not made yet
 	isClaiming bool             // this relay is ordering, or about to
 	peers      map[string]*peer // the other relays in view
 }
@@ -103,7 +102,9 @@ func (d *domain) record(ctx context.Context, change func(*attempts)) round {
 func (d *domain) setAttempts(next attempts) {
 	d.attempts = next
 	d.response = nil
-	d.wakeStore.wake()
+	if d.client.Cluster != nil { // others store no attempts, and would overwrite a newer certificate in a shared folder
+		d.wakeStore.wake()
+	}
 	d.wakeMaintain.wake()
 }
 
@@ -113,11 +114,23 @@ func (d *domain) setClaim(isClaiming bool) {
 	d.isClaiming = isClaiming
 }
 
-func (d *domain) respondToChallenge() (_ *tls.Certificate, err error) {
+func (d *domain) respondToChallenge() (*tls.Certificate, error) {
+	response, err := d.ownResponse()
+	if response == nil && err == nil {
+		response, err = d.client.folder.readResponse(d.name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &response.Certificate, nil
+}
+
+// ownResponse returns nil if neither this relay nor its cluster has a pending challenge.
+func (d *domain) ownResponse() (_ *certificate, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.attempts.Challenge == "" {
-		return nil, fmt.Errorf("no ACME challenge is pending for %s", d.name)
+		return nil, nil
 	}
 	if d.response == nil {
 		d.response, err = challengeCertificate(d.name, d.attempts.Challenge)

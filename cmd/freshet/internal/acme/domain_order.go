@@ -3,6 +3,7 @@ package acme
 import (
 	"context"
 	"crypto/ecdsa"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 const (
 	orderTimeout = 10 * time.Minute
 	maxSleep     = time.Minute // timers do not follow the wall clock through a suspend or a correction
+	maxJitter    = time.Hour   // of a renewal outside a cluster
 
 	maxTurn = 2 * time.Second // between two relays that could order
 	// silentRounds is how often an order waits for a relay that is in view and does not respond.
@@ -116,6 +118,11 @@ func (r *renewal) yieldTo(others round) bool {
 // shareChallenge gives all relays the challenge. The CA validates from several places, so one relay
 // without it can fail the order.
 func (r *renewal) shareChallenge(ctx context.Context, keyAuthorization string) {
+	if r.client.Cluster == nil {
+		if err := r.client.folder.writeResponse(r.name, keyAuthorization); err != nil {
+			r.log.Warn("ACME challenge not stored", "error", fmt.Errorf("tls.acme.dir: %w", err))
+		}
+	}
 	others := r.record(ctx, func(a *attempts) { a.Challenge = keyAuthorization })
 	for i := r.silences; others.hasSilent && i < silentRounds; i++ {
 		sleep(ctx, firstExchangeRetry, nil)
@@ -127,6 +134,7 @@ func (r *renewal) shareChallenge(ctx context.Context, keyAuthorization string) {
 func (r *renewal) order(ctx context.Context, s *session, current *certificate) error {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
+	defer r.client.folder.removeResponse(r.name)
 	key, err := r.keyAfter(current)
 	if err != nil {
 		return err
@@ -158,11 +166,20 @@ func (r *renewal) keyAfter(current *certificate) (*ecdsa.PrivateKey, error) {
 func (r *renewal) untilDue() time.Duration {
 	current, shared := r.state()
 	earliest := []time.Time{
-		current.renewAt(),
+		current.renewAt().Add(r.renewalDelay(current)),
 		shared.retryAt(current, r.readyAt),
 		r.unreached.retryAt(current, r.readyAt),
 	}
 	return max(time.Until(slices.MaxFunc(earliest, time.Time.Compare)), 0)
+}
+
+// renewalDelay keeps relays that share a folder from ordering at the same instant. A cluster takes turns.
+func (r *renewal) renewalDelay(current *certificate) time.Duration {
+	if r.client.Cluster != nil {
+		return 0
+	}
+	limit := min(current.window()/10, maxJitter)
+	return time.Duration(r.client.jitter * float64(limit))
 }
 
 // untilTurn returns how long a due order is left to other relays.
@@ -191,7 +208,7 @@ func (r *renewal) warnIfOverdue() {
 func (r *renewal) logInheritedWait() {
 	current, shared := r.state()
 	wait := r.untilDue().Round(time.Second)
-	if wait > 0 && current.isDue() {
+	if wait > 0 && shared.Count > 0 && current.isDue() {
 		r.log.Info("ACME order delayed by earlier failures", "retry_in", wait, "last_attempt_by", shared.Relay)
 	}
 }

@@ -19,16 +19,18 @@ import (
 	"freshet/cmd/freshet/config"
 )
 
-// A folder is the path of the files for one CA. The first two are in the format of autocert.DirCache,
+// A folder is the path of the files for one CA. The first three are in the format of autocert.DirCache,
 // which releases up to 0.10.0 use.
 //
 //	acme_account+key   PEM: this relay's account key
 //	DOMAIN             PEM: the certificate's key, and then its chain
+//	DOMAIN+token       PEM: the same for the response to a pending challenge; only outside a cluster
 //	DOMAIN+attempts    JSON: the attempts; only in a cluster
 type folder string
 
 const (
 	accountFile    = "acme_account+key"
+	responseSuffix = "+token"
 	attemptsSuffix = "+attempts"
 
 	storeRetry = time.Minute
@@ -126,6 +128,29 @@ func parseAccountKey(text []byte) (crypto.Signer, error) {
 		return signer, nil
 	}
 	return nil, errDamaged
+}
+
+// writeResponse lets the relays that share the folder respond to a challenge.
+func (f folder) writeResponse(name, keyAuthorization string) error {
+	response, err := challengeCertificate(name, keyAuthorization)
+	if err != nil {
+		return err
+	}
+	return f.write(name+responseSuffix, response.text)
+}
+
+// readResponse returns the response to the challenge of another relay that shares the folder.
+func (f folder) readResponse(name string) (*certificate, error) {
+	text, err := f.read(name + responseSuffix)
+	if err != nil {
+		return nil, fmt.Errorf("no ACME challenge is pending for %s", name)
+	}
+	return parseCertificate(text, name)
+}
+
+// removeResponse ignores a failure, since an old response passes no new challenge.
+func (f folder) removeResponse(name string) {
+	_ = os.Remove(filepath.Join(string(f), name+responseSuffix))
 }
 
 // load takes what is newer in the folder. A damaged file counts as missing, and will be replaced.

@@ -99,3 +99,33 @@ func TestDeletedFolderStaysDeletedAtAStop(t *testing.T) {
 		s.wantOrders(2)
 	})
 }
+
+func TestMirrorsShareAFolder(t *testing.T) {
+	play(t, func(s *stage) {
+		s.isSingle = true
+		s.dirs["b"] = s.settings("a").Dir
+		s.jitters = map[string]float64{"a": 0.2, "b": 0.7}
+		s.put("a", testName, issue(testName, 119*time.Minute, 3*time.Hour))
+		s.start("a", "b")
+		time.Sleep(10 * time.Minute)
+		s.wantCurrent("a", "b")
+		s.wantOrders(1)
+		if _, err := s.running["b"].Certificate(challengeHello(testName)); err == nil {
+			s.Error("the challenge still gets a response after its order")
+		}
+	})
+}
+
+func TestFailedOrderKeepsAnotherMirrorsCertificate(t *testing.T) {
+	play(t, func(s *stage) {
+		s.isSingle = true
+		s.ca.failsValidations = true
+		s.put("a", testName, issue(testName, 130*time.Minute, 3*time.Hour))
+		s.start("a")
+		time.Sleep(time.Second)
+		s.put("a", testName, issue(testName, 0, 3*time.Hour))
+		time.Sleep(2 * firstRetry)
+		s.wantCurrent("a")
+		s.wantOrders(1)
+	})
+}

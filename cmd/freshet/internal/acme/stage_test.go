@@ -29,6 +29,7 @@ type stage struct {
 	log       *child.Transcript
 	domains   []string
 	dirs      map[string]string
+	jitters   map[string]float64
 	isSingle  bool
 	exchanges atomic.Int64
 	drops     func(Status) bool // which exchanges fail; nil = none
@@ -97,6 +98,7 @@ func (s *stage) start(names ...string) {
 		if !s.isSingle {
 			r.Cluster = r
 		}
+		r.jitter = s.jitters[name]
 		r.Load()
 		r.authority.transport.Proxy = nil
 		r.authority.transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
