@@ -54,7 +54,7 @@ func (d *domain) maintain(ctx context.Context) {
 		current, _ := d.state()
 		isStillDue := current.isDue() // another relay may have succeeded meanwhile
 		if err != nil && isStillDue && ctx.Err() == nil {
-			d.log.Error("ACME certificate not obtained", "retry_in", r.untilDue().Round(time.Second), "error", describe(err))
+			r.logFailure(current, err)
 			d.endStartup()
 		}
 	}
@@ -194,6 +194,15 @@ func (r *renewal) untilTurn() time.Duration {
 		wait += rand.N(turn) // two relays may have yielded to each other
 	}
 	return wait
+}
+
+// logFailure logs only a warning while there is ample time for retries. Operators alert on both lines.
+func (r *renewal) logFailure(current *certificate, err error) {
+	log := r.log.With("retry_in", r.untilDue().Round(time.Second), "error", describe(err))
+	log.Warn("ACME request failed")
+	if current == nil || current.isOverdue() {
+		log.Error("ACME certificate not obtained")
+	}
 }
 
 func (r *renewal) warnIfOverdue() {

@@ -156,7 +156,8 @@ func TestClusterSharesItsBackoff(t *testing.T) {
 			s.wantOrders(i + 2) // the second came early
 			time.Sleep(minutes * time.Minute)
 		}
-		s.wantLogged("port 443", 8)
+		s.wantLogged("not obtained", 8)
+		s.wantLogged("port 443", 2*8) // a warning and an error
 		s.ca.with(func() {
 			s.ca.failsValidations = false
 		})
@@ -201,10 +202,10 @@ func TestCAIsDownAndLosesItsAccounts(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.set(noRoute, "a")
 		time.Sleep(148 * time.Minute)
-		s.wantLogged("not renewed in time", 0)
+		s.wantLogged("ERROR", 0)
 		time.Sleep(5 * time.Minute)
 		s.wantLogged("not renewed in time", 1)
-		s.wantLogged("not obtained", 5)
+		s.wantLogged(`WARN msg="ACME request failed"`, 5)
 		s.wantLogged(testURL, 0)
 		s.ca.with(func() { clear(s.ca.accounts) })
 		s.set(none, "a")
@@ -215,7 +216,7 @@ func TestCAIsDownAndLosesItsAccounts(t *testing.T) {
 }
 
 func TestWrongClockDoesNotUseUpCertificates(t *testing.T) {
-	for _, days := range []time.Duration{70, 100} {
+	for days, lines := range map[time.Duration]int{70: 1, 100: 2} { // an expired certificate is an error too
 		play(t, func(s *stage) {
 			s.ca.lifetime, s.ca.backdating = 90*24*time.Hour, days*24*time.Hour
 			for range 3 {
@@ -225,7 +226,8 @@ func TestWrongClockDoesNotUseUpCertificates(t *testing.T) {
 				time.Sleep(17 * time.Hour)
 			}
 			s.wantOrders(1)
-			s.wantLogged("clock", 1)
+			s.wantLogged("request failed", 1)
+			s.wantLogged("clock", lines)
 			s.wantLogged("delayed by earlier failures", 6)
 		})
 	}

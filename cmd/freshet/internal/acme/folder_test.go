@@ -53,7 +53,7 @@ func TestDamagedFilesAreReplaced(t *testing.T) {
 		s.put("a", accountFile, nil)
 		s.start("a")
 		time.Sleep(time.Second)
-		s.wantLogged("delete the file", 1)
+		s.wantLogged("delete the file", 2) // a warning and an error
 		dir := string(s.running["a"].folder)
 		os.Remove(filepath.Join(dir, accountFile))
 		time.Sleep(firstRetry)
