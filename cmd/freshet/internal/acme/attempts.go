@@ -114,7 +114,8 @@ func (a attempts) retryAt(current *certificate, readyAt time.Time) time.Time {
 		wait = doubled(firstRetry, a.Count-2, maxRetry)
 	}
 	wait = min(wait, current.window()/8) // a certificate that lasts hours gets several attempts too
-	if a.Count >= persistentFailures {
+	isShortLived := wait < maxRetry      // its failures add up within hours, and it would not survive a day
+	if a.Count >= persistentFailures && !isShortLived {
 		wait = persistentRetry
 	}
 	hasRestarted := readyAt.After(a.Began)

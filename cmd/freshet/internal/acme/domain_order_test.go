@@ -329,3 +329,16 @@ func TestInvalidStoredCertificateGetsANewKey(t *testing.T) {
 		})
 	}
 }
+
+func TestShortLivedCertificateNeverWaitsForADay(t *testing.T) {
+	play(t, func(s *stage) {
+		s.isSingle = true
+		s.put("a", testName, issue(testName, 0, time.Hour))
+		s.set(refused, "a")
+		s.start("a")
+		time.Sleep(36 * time.Hour)
+		s.set(none, "a")
+		time.Sleep(5 * time.Minute)
+		s.wantCurrent("a")
+	})
+}
