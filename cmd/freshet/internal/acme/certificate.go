@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -34,6 +35,9 @@ func parseCertificate(text []byte, name string) (*certificate, error) {
 	pair, err := tls.X509KeyPair(text, text)
 	if err != nil {
 		return nil, err
+	}
+	if bytes.Count(text, []byte("-----BEGIN CERTIFICATE-----")) != len(pair.Certificate) {
+		return nil, errors.New("a certificate of the chain is truncated or damaged") // X509KeyPair skips it
 	}
 	if err := pair.Leaf.VerifyHostname(name); err != nil {
 		return nil, err

@@ -129,3 +129,12 @@ func TestFailedOrderKeepsAnotherMirrorsCertificate(t *testing.T) {
 		s.wantOrders(1)
 	})
 }
+
+func TestTruncatedChainIsReplaced(t *testing.T) {
+	play(t, func(s *stage) {
+		s.put("a", testName, append(issue(testName, 0, time.Hour), "-----BEGIN CERTIFICATE-----\nMIIB"...))
+		s.start("a")
+		time.Sleep(time.Minute)
+		s.wantOrders(1)
+	})
+}
