@@ -9,8 +9,8 @@ depends: [passwd]
 contents:
   - {src: "${BINARY}", dst: /usr/bin/freshet, expand: true, file_info: {mode: 0755}}
   - {src: "${UNIT}", dst: /usr/lib/systemd/system/freshet.service, expand: true}
-  # postinstall copies this to /etc. As a conffile, dpkg would replace an unedited one that is in use.
-  - {src: deploy/systemd/freshet.yaml, dst: /usr/share/freshet/freshet.yaml}
+  # Do not change this file: at an upgrade, dpkg would replace an unedited copy, and prompt for an edited one.
+  - {src: deploy/dist/freshet.yaml, dst: /etc/freshet/freshet.yaml, type: config|noreplace}
   - {src: "${MANUAL}", dst: /usr/share/doc/freshet, type: tree, expand: true}
 scripts:
   postinstall: deploy/dist/postinstall

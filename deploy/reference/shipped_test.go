@@ -24,6 +24,7 @@ func TestShippedFilesGiveNoWarning(t *testing.T) {
 	member = append(member, stage.NoCA, "FRESHET_ACCESS_SECRET="+strings.Repeat("s", 32))
 	for name, variables := range map[string][]string{
 		"systemd/freshet.yaml":   member,
+		"dist/freshet.yaml":      member,
 		"regions/hub.yaml":       member,
 		"regions/edge.yaml":      member,
 		"mirror/freshet.yaml":    nil,
