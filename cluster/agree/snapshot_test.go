@@ -59,7 +59,9 @@ func TestSnapshotIsRepeatedSafely(t *testing.T) {
 
 func TestUnchangedSnapshotIsRepeatedSafely(t *testing.T) {
 	for state, items := range map[string]string{"a=1": "a=1", "": "any="} {
-		s := newScenario(t, "ab", fewKeys)
+		rule := byVersion
+		rule.VersionFor = time.Millisecond // so that only the publish key protects the newer values
+		s := newScenario(t, "ab", rule)
 		s.relays["b"].Open(s.now, s.topic, false)
 		s.publish("b", state)
 		s.want("first", s.snapshot("b", "key", items), "")
@@ -68,6 +70,17 @@ func TestUnchangedSnapshotIsRepeatedSafely(t *testing.T) {
 		s.split("a", "b")
 		s.want("after a failover", s.snapshot("b", "key", items), "")
 		s.wantState("a=2 b=1")
+	}
+}
+
+func TestKeyOfUnchangedSnapshotIsFreeWithoutVersions(t *testing.T) {
+	for _, items := range []string{"a=1", "a=3"} {
+		s := newScenario(t, "ab", fewKeys)
+		s.publish("b", "a=1")
+		s.want("unchanged", s.snapshot("b", "key", "a=1"), "")
+		s.snapshot("b", "other", "a=2")
+		s.snapshot("b", "key", items)
+		s.wantState(items)
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 // standby remember drops for Config.KeyAge. They keep them apart from the records of the log's events, which
 // merges and the history read. The retry of a forgotten drop is judged anew.
 //
-// A snapshot that changed nothing leaves no event either. It is remembered as a drop, with or without the rule.
+// A snapshot that changed nothing leaves no event either. It is remembered as a drop, but only with the rule:
+// publishers of other topics may use its key again, as with a hash of the content.
 
 const (
 	tagOutdated tag = 80 // Result.Outdated and Result.dropped
