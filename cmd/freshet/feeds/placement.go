@@ -19,7 +19,7 @@ import (
 //	is refused                             a relay whose probe passes     see placement_refusal.go
 //	cannot be pulled here at all           the first relay that has it    after unableFor; to its home at once
 //
-// A feed does not return to a home that was refused, until that reloads. A relay of a release before 0.10.0
+// A feed does not return to a home that was refused, until that restarts. A relay of a release before 0.10.0
 // hands each feed to its home at once. So it gets the feeds whose home it is, and no others.
 
 const (
@@ -45,7 +45,7 @@ type fitness struct {
 }
 
 type feedFitness struct {
-	WasRefused bool `json:"was_refused,omitempty"` // the relay has given the feed up since its last start or reload
+	WasRefused bool `json:"was_refused,omitempty"` // the relay has given the feed up since it started
 }
 
 var errUnconfigured = errors.New("the feed is not configured here")
