@@ -75,7 +75,13 @@ func (ap *applier) settleGap(ctx context.Context, response []Output) error {
 	if log == nil {
 		return nil
 	}
-	return log.SettleGap(ctx, response, func() error { return ap.gaps.gap(ctx, ap.scope.topic, ap.position.holeHere(gapNoID)) })
+	return log.SettleGap(ctx, response, func(named string) error {
+		topic := ap.scope.address(&sse.Event{Topic: named})
+		if named != "" && topic == "" { // the feed would have dropped the item
+			return nil
+		}
+		return ap.gaps.gap(ctx, topic, ap.position.holeHere(gapNoID))
+	})
 }
 
 // reconcileOutputs merges the items of a response, and commits what differs from the topics' state.

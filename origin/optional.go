@@ -86,8 +86,8 @@ type verdictLog interface {
 // A discardingLog is a verdictLog that may read from the origin during OriginRefused, and discard that.
 type discardingLog interface {
 	// SettleGap gets each usable response of a poll, before it is applied. If that shows a loss, it calls
-	// commit, which gives the feed's topics a gap, and returns its error.
-	SettleGap(ctx context.Context, response []Output, commit func() error) error
+	// commit, which gives a topic a gap ("" = all of the feed's), and returns its error.
+	SettleGap(ctx context.Context, response []Output, commit func(topic string) error) error
 }
 
 // A silenceKeeper is a Log that keeps the EventTimeout of a Template's topics for another Source. It takes

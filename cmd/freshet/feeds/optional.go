@@ -42,7 +42,7 @@ var (
 	}{(*steadyFeed)(nil), (*probeSink)(nil)}
 
 	_ = []interface {
-		SettleGap(ctx context.Context, response []origin.Output, commit func() error) error
+		SettleGap(ctx context.Context, response []origin.Output, commit func(topic string) error) error
 	}{(*steadyFeed)(nil), (*probeSink)(nil)}
 
 	_ interface{ IsDerived(topic string) bool } = logSources{}

@@ -12,7 +12,7 @@ import (
 )
 
 // A poll's origin may hand out each change only once. What it has served to a probe is then lost. So a probe
-// notes the items that it discards. The feed's topics get a gap if one of them was a change, and the next
+// notes the items that it discards. A topic gets a gap if one of its items was a change, and the next
 // response does not list its key again.
 // An unconditional gap would never end for the keys that have left a full list.
 //
@@ -63,7 +63,7 @@ func digestsOf(response []origin.Output) (all []itemDigest) {
 }
 
 // SettleGap is an optional method of origin.Log.
-func (s *probeSink) SettleGap(_ context.Context, response []origin.Output, _ func() error) error {
+func (s *probeSink) SettleGap(_ context.Context, response []origin.Output, _ func(string) error) error {
 	for _, item := range digestsOf(response) {
 		s.discarded = slices.DeleteFunc(s.discarded, item.hasKeyOf)
 		if len(s.discarded) < maxDiscarded {
@@ -97,9 +97,12 @@ func (p *probeRun) takeDiscarded() discarded {
 }
 
 // SettleGap is an optional method of origin.Log.
-func (f *steadyFeed) SettleGap(ctx context.Context, response []origin.Output, commit func() error) error {
-	if len(f.discarded) > 0 && f.hasLostAChange(ctx, digestsOf(response)) {
-		if err := commit(); err != nil {
+func (f *steadyFeed) SettleGap(ctx context.Context, response []origin.Output, commit func(topic string) error) error {
+	if len(f.discarded) == 0 {
+		return nil
+	}
+	for _, topic := range f.topicsWithLosses(ctx, digestsOf(response)) {
+		if err := commit(topic); err != nil {
 			return err
 		}
 	}
@@ -107,8 +110,8 @@ func (f *steadyFeed) SettleGap(ctx context.Context, response []origin.Output, co
 	return nil
 }
 
-// hasLostAChange reports whether a discarded item is neither listed again nor in its topic's state.
-func (f *steadyFeed) hasLostAChange(ctx context.Context, listed []itemDigest) bool {
+// topicsWithLosses returns the topics that lack a discarded item which is not listed again; "" = all may.
+func (f *steadyFeed) topicsWithLosses(ctx context.Context, listed []itemDigest) (topics []string) {
 	source := f.pulled.Load()
 	missing := map[string][]itemDigest{}
 	for _, item := range f.discarded {
@@ -117,22 +120,41 @@ func (f *steadyFeed) hasLostAChange(ctx context.Context, listed []itemDigest) bo
 			missing[topic] = append(missing[topic], item)
 		}
 	}
+	all := []string{""}
 	for topic, items := range missing {
-		if _, err := sse.ParseTopic(topic); err != nil { // such as a snapshot of all topics
-			return true
+		if topic == "" { // a snapshot of all topics
+			return all
+		}
+		if _, err := sse.ParseTopic(topic); err != nil { // the feed would have dropped the items
+			continue
 		}
 		state, err := source.Store.State(ctx, topic, "")
 		if err != nil {
-			return true
+			return all
 		}
-		values := map[uint64]uint64{}
-		for _, e := range state.Events {
-			current := digestOf(e)
-			values[current.Key] = current.Value
+		if hasItems(state, items) {
+			continue
 		}
-		if slices.ContainsFunc(items, func(item itemDigest) bool { return values[item.Key] != item.Value }) {
-			return true
+		if len(f.discarded) >= maxDiscarded {
+			return all
+		}
+		topics = append(topics, topic)
+	}
+	return topics
+}
+
+// hasItems reports whether each item is its key's value or, without a key, the newest event of its type.
+func hasItems(state origin.State, items []itemDigest) bool {
+	values := map[uint64]uint64{}
+	for _, e := range state.Events {
+		current := digestOf(e)
+		values[current.Key] = current.Value
+	}
+	for e := range state.Log {
+		if e.Key == "" {
+			newest := digestOf(e)
+			values[newest.Key] = newest.Value
 		}
 	}
-	return false
+	return !slices.ContainsFunc(items, func(item itemDigest) bool { return values[item.Key] != item.Value })
 }

@@ -25,7 +25,12 @@ func TestProbeOfAPoll(t *testing.T) {
 		merge   = mapped + ", updates: merge"
 		spread  = `prefix: scores/, updates: replace, transform: '.items[] | {topic: ("scores/" + .k), key: .k, data: ., remove: (.score == null)}'`
 		program = "topic: scores/a, updates: replace, transform: "
+		alerts  = program + `'.items[] | {key: .k, data: .score}, {event: "alert", data: .}'`
 	)
+	crowd := ""
+	for i := range 256 {
+		crowd += fmt.Sprintf(`{"k":"m%d","score":"0:0"},`, i)
+	}
 	for _, c := range []struct {
 		name, settings string
 		responses      []string // from the first probe on; the last one repeats
@@ -46,6 +51,10 @@ func TestProbeOfAPoll(t *testing.T) {
 		{"a removal under a prefix", spread, []string{`{"k":"a"}`, ""}, false, "1:0", 1, true},
 		{"a known change ages out", replace, []string{kickoff, ""}, false, "1:0", 0, false},
 		{"a known change ages out under a prefix", spread, []string{kickoff, ""}, true, "1:0", 0, false},
+		{"a loss in another topic", spread, []string{other, ""}, false, "1:0", 0, false},
+		{"a loss beyond the noted items", spread, []string{crowd + goal, ""}, false, "1:0", 1, true},
+		{"a known event without a key ages out", alerts, []string{kickoff, ""}, false, "1:0", 0, false},
+		{"an event without a key is lost", alerts, []string{`{"k":"a","score":"1:0","card":1}`, ""}, false, "1:0", 1, true},
 		{"a clock without a key", program + `'(.items[] | {key: .k, data: .}), {data: now}'`, []string{other}, false, "1:0", 0, false},
 		{"no change", replace, []string{""}, false, "1:0", 0, false},
 		{"all keys", replace, []string{goal}, false, "2:0", 0, false},
