@@ -42,6 +42,7 @@ func (d *domain) maintain(ctx context.Context) {
 	r := renewal{domain: d, readyAt: time.Now()}
 	r.logInheritedWait()
 	for ctx.Err() == nil {
+		r.loadIfDue()
 		r.warnIfOverdue()
 		wait := r.untilDue()
 		if wait > 0 {
@@ -57,6 +58,14 @@ func (d *domain) maintain(ctx context.Context) {
 			r.logFailure(current, err)
 			d.endStartup()
 		}
+	}
+}
+
+// loadIfDue takes the certificate of a relay that shares the folder, without waiting for this one's retry.
+func (r *renewal) loadIfDue() {
+	current, _ := r.state()
+	if r.client.Cluster == nil && current.isDue() {
+		r.load()
 	}
 }
 

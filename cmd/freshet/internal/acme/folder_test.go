@@ -138,3 +138,15 @@ func TestTruncatedChainIsReplaced(t *testing.T) {
 		s.wantOrders(1)
 	})
 }
+
+func TestMirrorLoadsACertificateDuringItsBackoff(t *testing.T) {
+	play(t, func(s *stage) {
+		s.isSingle = true
+		s.ca.failsValidations = true
+		s.start("a")
+		time.Sleep(70 * time.Minute)
+		s.put("a", testName, issue(testName, 0, 3*time.Hour))
+		time.Sleep(2 * maxSleep)
+		s.wantCurrent("a")
+	})
+}
