@@ -3,6 +3,7 @@ package story
 import (
 	"bufio"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -23,13 +24,15 @@ func TestClusterStoryAudience(t *testing.T) {
 			return fmt.Sprint(status.Subscribers), status.Subscribers == total
 		})
 
-		resp, err := s.client.Get(there.url + "/events/freshet/audience")
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, there.url+"/events/freshet/audience", nil)
+		resp, err := s.client.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { resp.Body.Close() })
 		lines := make(chan string, 100)
 		go func() {
+			// Only the reader closes. From Go 1.27, a Close during a Read waits for a mutex, which stops virtual time.
+			defer resp.Body.Close()
 			defer close(lines)
 			for text := bufio.NewScanner(resp.Body); text.Scan(); {
 				if data, ok := strings.CutPrefix(text.Text(), "data: "); ok {
