@@ -29,6 +29,7 @@ func TestRun(t *testing.T) {
 		{name: "pass", tests: "Passes", list: "# empty", expect: "TestPasses", printed: "ok  \t" + sample},
 		{name: "failure", tests: "Passes|Fails", printed: "got 1, want 2", problem: "failed: " + sample + " TestFails/inner"},
 		{name: "crash", tests: "Exits", printed: "last words", problem: "failed: " + sample},
+		{name: "silent crash", tests: "Vanishes", printed: "TestVanishes did not finish", problem: "failed: " + sample},
 		{name: "skip without a list", tests: "Skips", printed: skip},
 		{name: "listed skip", tests: "Skips", list: "# A reason.\n" + sample + " .*: no device", printed: skip},
 		{name: "unlisted skip", tests: "Skips", list: "# empty", problem: skip},

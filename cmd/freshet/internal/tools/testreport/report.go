@@ -88,13 +88,14 @@ func (r *report) add(e event) {
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)
 	case "output":
-		if progress.MatchString(e.Output) {
-			return
-		}
 		if r.pending[e.Package] == nil {
 			r.pending[e.Package] = map[string][]string{}
 		}
-		r.pending[e.Package][e.Test] = append(r.pending[e.Package][e.Test], e.Output)
+		output := r.pending[e.Package][e.Test]
+		if !progress.MatchString(e.Output) {
+			output = append(output, e.Output)
+		}
+		r.pending[e.Package][e.Test] = output // also if empty, to name a test that hangs in silence
 	case "pass", "fail", "skip":
 		if e.Test == "" {
 			r.endPackage(e)

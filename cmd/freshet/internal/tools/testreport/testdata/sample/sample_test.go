@@ -25,3 +25,5 @@ func TestExits(t *testing.T) {
 }
 
 func TestSlow(t *testing.T) { t.Skip("takes long") }
+
+func TestVanishes(*testing.T) { os.Exit(3) }
