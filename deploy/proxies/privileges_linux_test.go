@@ -16,6 +16,13 @@ func TestHAProxyDropsRoot(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs another program")
 	}
+	t.Setenv("INVOCATION_ID", "1")
+	t.Run("under systemd", wantHAProxyWithoutRoot)
+	os.Unsetenv("INVOCATION_ID")
+	t.Run("elsewhere", wantHAProxyWithoutRoot)
+}
+
+func wantHAProxyWithoutRoot(t *testing.T) {
 	free, err := child.FreeAddresses(3)
 	if err != nil {
 		t.Fatal(err)

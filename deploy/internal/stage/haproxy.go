@@ -14,5 +14,6 @@ func AdaptHAProxy(t testing.TB, oldnew ...string) (path string) {
 		user, group, chroot = "uid 65534", "gid 65534", "chroot "+t.TempDir()
 	}
 	privileges := []string{"user haproxy", user, "group haproxy", group, "chroot /var/lib/haproxy", chroot}
+	privileges = append(privileges, "uid 65534", user, "gid 65534", group)
 	return Adapt(t, "../proxies/haproxy.cfg", append(privileges, oldnew...)...)
 }
