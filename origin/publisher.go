@@ -28,8 +28,8 @@ type Event = sse.Event
 // A Publisher posts events to relays. Set the fields before the first use, and do not change them after. Its methods
 // can be called from any goroutine.
 //
-// It logs to slog's default logger: when events have waited for 12 s, then once a minute, and when that is over; when
-// a Batcher or a Stream is refused; and once if a successful response shows that the URL is wrong.
+// It logs to slog's default logger: when a request has made no progress for 12 s, then once a minute, and when that is
+// over; when a Batcher or a Stream is refused; and once if a successful response shows that the URL is wrong.
 type Publisher struct {
 	// Relays are the base URLs of relays of one cluster, such as "https://relay.example". The Publisher uses one until
 	// it fails, then the next.
