@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/net/http2"
+	"freshet/cluster/faultnet"
 )
 
 // A lossyConn drops all writes once it is dead, as after a NAT gateway has forgotten it.
@@ -28,16 +28,28 @@ func (c *lossyConn) Write(p []byte) (int, error) {
 
 func TestQuestionsLeaveADeadHTTP2Connection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := mustNew(t, Config{Ask: "http://127.0.0.1/may"})
+		host := faultnet.New().Host("app")
+		listener, err := host.Listen(t.Context(), "tcp", ":80")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var http2 http.Protocols
+		http2.SetUnencryptedHTTP2(true)
 		allow := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
+		server := &http.Server{Handler: allow, Protocols: &http2}
+		go server.Serve(listener)
+		defer server.Close()
+
+		a := mustNew(t, Config{Ask: "http://127.0.0.1/may"})
 		var newest atomic.Pointer[lossyConn]
 		transport := a.rules.Load().config.Transport.(*http.Transport)
-		transport.Protocols = new(http.Protocols)
-		transport.Protocols.SetUnencryptedHTTP2(true)
-		transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
-			client, server := net.Pipe()
-			t.Cleanup(func() { server.Close() })
-			go new(http2.Server).ServeConn(server, &http2.ServeConnOpts{Handler: allow})
+		defer transport.CloseIdleConnections()
+		transport.Protocols = &http2
+		transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			client, err := host.Dial(ctx, network, "app:80")
+			if err != nil {
+				return nil, err
+			}
 			conn := &lossyConn{Conn: client}
 			newest.Store(conn)
 			return conn, nil
