@@ -110,7 +110,8 @@ func (f *steadyFeed) SettleGap(ctx context.Context, response []origin.Output, co
 	return nil
 }
 
-// topicsWithLosses returns the topics that lack a discarded item which is not listed again; "" = all may.
+// topicsWithLosses returns the topics that have lost an item: a probe discarded it, the topic lacks it, and
+// the origin has not listed it again. The topic "" stands for all topics of the feed.
 func (f *steadyFeed) topicsWithLosses(ctx context.Context, listed []itemDigest) (topics []string) {
 	source := f.pulled.Load()
 	missing := map[string][]itemDigest{}

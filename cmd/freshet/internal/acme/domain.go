@@ -102,7 +102,8 @@ func (d *domain) record(ctx context.Context, change func(*attempts)) round {
 func (d *domain) setAttempts(next attempts) {
 	d.attempts = next
 	d.response = nil
-	if d.client.Cluster != nil { // others store no attempts, and would overwrite a newer certificate in a shared folder
+	// Only a cluster stores attempts. In a shared folder, a write could replace another relay's newer certificate.
+	if d.client.Cluster != nil {
 		d.wakeStore.wake()
 	}
 	d.wakeMaintain.wake()
