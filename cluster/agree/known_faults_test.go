@@ -226,3 +226,32 @@ func TestKnownFaultSlowCopyBringsATopicIntoARegionTwice(t *testing.T) {
 		t.Errorf("later, %d edges follow the owner, want one", got)
 	}
 }
+
+// "Events that come twice, or not at all": "A viewer changes relays while it catches up after a partition".
+func TestKnownFaultLateCopyRepeatsTheEventsOfALostBranch(t *testing.T) {
+	s := newScenario(t, "abcd", roomyRing)
+	s.publish("c", "first")
+	s.relays["a"], s.disks["a"] = nil, disk{}
+	s.load("a")
+	s.split("bcd")
+
+	// The new owner's epoch gets its only event on the side that loses. At c it stays empty.
+	s.loses = func(Message) bool { return true }
+	s.commit("b", scripted("k=seen"))
+	s.loses = nil
+	s.split("b", "cd")
+	left := s.head("b")
+	s.publish("c", "one k=two")
+	s.split("bcd")
+
+	// A copy learns epochs from their events, so it lacks the empty one.
+	s.edges = "a"
+	s.split("abcd")
+	s.relays["a"].Open(s.now, s.topic, false)
+	s.pass(time.Second)
+
+	midway := s.log("c").position(2).String() + "~" + left
+	s.want("the events at a of a viewer who comes straight from b", s.resume("a", left), "one k=two k=two")
+	s.want("those at c, after one event of the merged log", s.resume("c", midway), "k=two k=two")
+	s.want("those at a", s.resume("a", midway), "k=two k=seen k=two")
+}
