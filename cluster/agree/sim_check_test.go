@@ -455,7 +455,9 @@ func (c *checker) answered(n *node, topic string, e Entry, first, posted time.Du
 		if res.Outcome == Committed {
 			c.afterEnd(topic, e, posted)
 		}
-		if res.Outcome == Committed && e.Feed.Name == "" {
+		// A drop has no place in the order. A merge can still bring an earlier attempt of the event.
+		isDropped := res.Outdated && e.Number == res.Count
+		if res.Outcome == Committed && e.Feed.Name == "" && !isDropped {
 			sub(c.taken, topic)[key] = acceptance{first, posted, fmt.Sprintf("%s/%p", n.name, n.r.topics[topic])} // the pointer changes when the relay drops the topic and takes it up again
 		}
 		sub(c.acked, topic)[key] = true

@@ -364,6 +364,19 @@ func TestHigherVersionWinsAMerge(t *testing.T) {
 	}
 }
 
+func TestMergeBringsAnEventWhoseRetryWasDropped(t *testing.T) {
+	s := newScenario(t, "abc", byVersion)
+	s.publish("c", "k=1")
+	s.split("ab", "c")
+	s.publish("c", "k=2#retried")
+	s.publish("a", "k=3 k=2#retried next")
+	s.want("the events before the merge", s.tailOf("a", 0), "k=1 k=3 next")
+
+	s.split("abc")
+	s.want("the events after it", s.tailOf("a", 0), "k=1 k=3 next k=2#retried k=3")
+	s.wantState("k=3")
+}
+
 func TestRemovalBeatsItsValueInAMerge(t *testing.T) {
 	for _, order := range []string{"ab", "ba"} {
 		s, x, y := newScenario(t, "ab", byVersion), order[:1], order[1:]
