@@ -311,8 +311,8 @@ $(BIN)/apidiff:
 $(BIN)/bun: | packages
 	@npm install --prefix $@.npm --no-save --silent --no-audit --no-fund $(BUN) && ln -sf bun.npm/node_modules/.bin/bun $@
 
-# The last release, 0.10.0. A source archive lacks its commit, and then compares without it.
-LAST_RELEASE := 03e19533
+# The last release, 0.11.0. A source archive lacks its commit, and then compares without it.
+LAST_RELEASE := 618ebbf6
 $(BIN)/freshet-release: Makefile
 	@if git cat-file -e '$(LAST_RELEASE)^{commit}' 2>/dev/null; then \
 		source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $(LAST_RELEASE) | tar -x -C "$$source" && \

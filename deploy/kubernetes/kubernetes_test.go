@@ -11,7 +11,7 @@ import (
 )
 
 // previousRelease is the commit of the last release.
-const previousRelease = "03e19533"
+const previousRelease = "618ebbf6"
 
 func TestOperations(t *testing.T) {
 	n := newNamespace(t)

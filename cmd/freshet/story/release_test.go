@@ -42,6 +42,7 @@ var releases = []release{
 	newRelease("0.8.0", "99d02d2e"),
 	newRelease("0.9.0", "ddd25ebf"),
 	newRelease("0.10.0", "03e19533"),
+	newRelease("0.11.0", "618ebbf6"),
 }
 
 func newRelease(number, commit string) release {
