@@ -36,6 +36,7 @@ func (r *Relay) newSocketConfig(deflater *ringbuf.Deflater) *websocket.Config {
 		MessageBytes: socketMessageBytes,
 		PublishBytes: socketMessageBytes + 2*int64(r.config.Limits.EventBytes), // JSON escapes take room
 		Stall:        r.config.Stall,
+		UntilDrain:   r.untilDrain,
 		Go:           r.background.Go,
 		Exceeded:     func(name string) { hits.WithLabelValues(name).Inc() },
 		Counted:      func(delta int) { open.Add(float64(delta)) },
