@@ -73,14 +73,55 @@ func TestUnchangedSnapshotIsRepeatedSafely(t *testing.T) {
 	}
 }
 
+func TestLateSnapshotKeepsAGoalWithoutVersions(t *testing.T) {
+	for name, score := range map[string]func(*scenario){
+		"an event":          func(s *scenario) { s.publish("a", "a=2") },
+		"the next snapshot": func(s *scenario) { s.snapshot("a", "next", "a=2") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenario(t, "ab", fewKeys)
+			s.publish("b", "a=1")
+			s.want("the retry", s.snapshot("a", "key", "a=1"), "")
+			score(s)
+			s.snapshot("b", "key", "a=1")
+			s.wantState("a=2")
+			s.split("a", "b")
+			s.want("after a failover", s.snapshot("b", "key", "a=1"), "")
+			s.wantState("a=2")
+		})
+	}
+}
+
+func TestRepeatDoesNotProlongAnUnchangedSnapshot(t *testing.T) {
+	s := newScenario(t, "ab", fewKeys)
+	age := s.relays["a"].cfg.KeyAge
+	s.publish("b", "a=1")
+	s.snapshot("b", "key", "a=1")
+	s.publish("b", "a=2")
+	s.pass(age * 3 / 4)
+	s.want("remembered", s.snapshot("b", "key", "a=1"), "")
+	s.pass(age / 2)
+	s.want("forgotten", s.snapshot("b", "key", "a=1"), "a=1")
+}
+
 func TestKeyOfUnchangedSnapshotIsFreeWithoutVersions(t *testing.T) {
-	for _, items := range []string{"a=1", "a=3"} {
-		s := newScenario(t, "ab", fewKeys)
-		s.publish("b", "a=1")
-		s.want("unchanged", s.snapshot("b", "key", "a=1"), "")
-		s.snapshot("b", "other", "a=2")
-		s.snapshot("b", "key", items)
-		s.wantState(items)
+	s := newScenario(t, "ab", fewKeys)
+	for _, state := range []string{"a=1", "a=2"} {
+		s.publish("b", state)
+		s.want("unchanged", s.snapshot("b", "key", state), "")
+	}
+	s.publish("b", "a=3")
+	s.want("a repeat of the second", s.snapshot("b", "key", "a=2"), "")
+	s.want("other content", s.snapshot("b", "key", "a=4"), "a=4")
+}
+
+func TestKeyOfUnchangedSnapshotIsTakenWithVersions(t *testing.T) {
+	s := newScenario(t, "ab", byVersion)
+	s.publish("b", "a=1")
+	s.snapshot("b", "key", "a=1")
+	s.snapshot("b", "key", "a=2")
+	if s.answer.Outcome != Conflict {
+		t.Errorf("other content got %+v, want a conflict", s.answer)
 	}
 }
 
