@@ -114,6 +114,7 @@ type keyPlanner struct {
 	conn     *connState
 	caller   *caller
 	keys     *plannedKeys
+	bases    *bases
 	store    *stateReader
 	position *position
 	commits  *committer
@@ -188,6 +189,7 @@ func (kp *keyPlanner) readPlan(ctx context.Context) error {
 	wasIdle := k.isIdle()
 	k.current, k.changed, k.wanted = current, current.Done(), wanted
 	k.Want(time.Now(), wanted, keep)
+	kp.bases.dropWithheldExcept(kp.scope.topic, wanted)
 	kp.scope.health.ExpectEvents(k.WantsKeys())
 	if k.IsIdle() != wasIdle {
 		kp.scope.health.SetIdle(k.IsIdle())

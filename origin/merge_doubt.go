@@ -122,6 +122,25 @@ func (b *bases) setWithheld(t *baseTable, key string, value *withheldValue) {
 	b.bytes += all.bytes - before
 }
 
+// dropWithheldExcept drops the withheld patches of the keys that a feed no longer subscribes to. A key
+// that the state lacks gets no removal, so its base goes too.
+func (b *bases) dropWithheldExcept(topic string, subscribed []string) {
+	t := b.tables[topic]
+	if t == nil || len(t.withheld.byKey) == 0 {
+		return
+	}
+	released := maps.Clone(t.withheld.byKey)
+	for _, key := range subscribed {
+		delete(released, key)
+	}
+	for key := range released {
+		b.setWithheld(t, key, nil)
+		if old, _ := t.Get(key); old.Data == nil {
+			b.removed(topic, key)
+		}
+	}
+}
+
 // touch has publishWithheld look at a table.
 func (b *bases) touch(t *baseTable) {
 	if len(t.withheld.due) == 0 {

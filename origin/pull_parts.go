@@ -65,7 +65,7 @@ func (p *pull) wireInbound() {
 	in.waiter = waiter{caller: p.caller, keys: p.keys, position: &out.position, gaps: &out.gaps, planner: &in.planner}
 	in.planner = keyPlanner{
 		source: s, scope: &p.scope, conn: &p.conn, caller: p.caller, keys: p.keys, store: &out.store,
-		position: &out.position, commits: &out.commits, differ: &out.differ,
+		bases: &p.bases, position: &out.position, commits: &out.commits, differ: &out.differ,
 	}
 }
 

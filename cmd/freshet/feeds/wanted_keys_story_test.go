@@ -344,3 +344,35 @@ func TestKeyThatFallsQuietKeepsItsPlaceThroughRenewals(t *testing.T) {
 		s.wantKeys(time.Second, "FIRST")
 	})
 }
+
+func TestWithheldPatchesEndWithTheirSubscription(t *testing.T) {
+	for _, isReleased := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMarket(habits{NoFirstValue: true}, 500)
+			s := newMarketStage(t, m, `{name: all, url: "ws://market/all", topic: quotes, transform: ".[] # merge",
+				demand: {subscribe: "{add: .}", unsubscribe: "{drop: .}", allow: "[A-Z]+", always: [A], max_keys: 10}}`)
+			send := func(outputs ...string) {
+				time.Sleep(time.Second)
+				m.locked(func() {
+					for session := range m.sessions {
+						session.outbox <- list(outputs...)
+					}
+				})
+				time.Sleep(100 * time.Millisecond)
+			}
+			send(whole("A", `{"bid":1,"ask":2}`), `{"gap":true}`)
+			leave := s.watch(1, "NEW")
+			send(patch("NEW", `{"bid":7}`))
+			s.WantState("quotes", "partial", `{"bid":1,"ask":2}`)
+			want := []string{"partial", `{"bid":3,"ask":4}`, `{"bid":7}`}
+			if isReleased {
+				leave()
+				want = []string{`{"bid":3,"ask":4}`}
+			}
+			s.watch(2, "OTHER") // the plan changes in both cases
+			time.Sleep(2 * time.Minute)
+			send(whole("A", `{"bid":3,"ask":4}`))
+			s.WantState("quotes", want...)
+		})
+	}
+}
