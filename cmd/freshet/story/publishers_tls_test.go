@@ -49,7 +49,10 @@ func TestNodeModulesAfterATimeout(t *testing.T) {
 	relay := startProgram(t, plainFlags("127.0.0.1:0")...).URL("plain")
 	var all sync.WaitGroup // they mostly wait, so -parallel does not limit them
 	defer all.Wait()
-	for _, scene := range []string{"publisher", "producer", "reader", "slowRelay", "onePingForEachTimeout", "onlyFetch", "deno"} {
+	for _, scene := range []string{
+		"publisher", "producer", "reader", "slowRelay", "onePingForEachTimeout", "onlyFetch", "deno",
+		"pausedPublisher", "pausedProducer", "noImmediates",
+	} {
 		play := func(t *testing.T) {
 			routes := http.NewServeMux()
 			routes.Handle("/", newPublishingService(t, publisherKind{}, relay).proxy.Config.Handler)

@@ -33,8 +33,7 @@ globalThis.setTimeout = (call, ms, ...rest) => {
 };
 
 /**
- * Makes the publisher's next attempt time out at an event. A short timeout could end a request that is not yet
- * written, which hangs Node 26.10.
+ * Makes the publisher's next attempt time out at an event.
  * @param {Promise<unknown>} event
  */
 function timeOutAt(event) {
@@ -55,6 +54,20 @@ async function retryAtAMock() {
   await createPublisher({ relays: relay, timeout: 1 }).publish(item);
   assert.deepEqual(Object.keys(requests[1]), Object.keys(requests[0]));
   return requests[1];
+}
+
+/**
+ * Calls back when the next request has its connection, but Node 26 has yet to write it. That is where a timer fires
+ * after a pause. An abort there would hang the process, so it fails the scene first.
+ */
+function beforeNextWrite(callback) {
+  const { mock: { calls } } = mock.method(globalThis, "fetch");
+  return new Promise((done) => subscribe("undici:client:sendHeaders", done)).then(() => {
+    callback();
+    if (!calls.at(-1).arguments[1].signal.aborted) return;
+    console.error("the request was aborted before its write");
+    process.kill(process.pid, "SIGKILL");
+  });
 }
 
 // Another request of the application. It keeps Node from closing the connection as idle.
@@ -86,6 +99,28 @@ const scenes = {
     timers.get(30_000)();
     await writer.write("after");
     assert.equal((await reader.read()).value, "after");
+  },
+
+  async pausedPublisher() {
+    const expiry = new AbortController();
+    mock.method(AbortSignal, "timeout", () => expiry.signal, { times: 1 });
+    await Promise.all([beforeNextWrite(() => expiry.abort()), createPublisher({ relays: relay }).publish(item)]);
+  },
+
+  async pausedProducer() {
+    const timedOut = beforeNextWrite(() => timers.get(15_000)());
+    await createResumableStreamContext({ relay }).createNewResumableStream(scene, () => ["text"]);
+    await timedOut;
+  },
+
+  async noImmediates() {
+    delete globalThis.setImmediate;
+    const signal = await new Promise((done) => {
+      globalThis.fetch = (_, request) => new Promise(() => done(request.signal));
+      createResumableStreamContext({ relay }).hasExistingStream(scene);
+    });
+    timers.get(15_000)();
+    assert.ok(signal.aborted);
   },
 
   // The connection works, so it must stay. Time stands still for pings, however slow the machine is.
