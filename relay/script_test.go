@@ -56,7 +56,7 @@ func TestScriptIsCurrent(t *testing.T) {
 
 func TestScriptModules(t *testing.T) {
 	runNodeJS(t, "--test", "src/policy.test.js", "src/ages.test.js", "src/marks.test.js", "src/decoders.test.js", "src/surroundings.test.js", "src/tabs.test.js",
-		"src/return.test.js", "src/following.test.js")
+		"src/return.test.js", "src/following.test.js", "src/endings.test.js")
 }
 
 func TestScriptIsServed(t *testing.T) {

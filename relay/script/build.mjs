@@ -30,7 +30,8 @@ const ownProperties = `
   mayDetour moving needsEvents needsProof needsRoundTrip noticedAt notification opened outage policy probe
   probed proof proofLeft pulseTime pulsed receive recoveries recovery replica report reportDelay requested
   revision setTimer start stop suspend tell told topics types unconfirmed updateKeys version visibilityChanged
-  wall wantsPulses cancelReturn crowdSpread failed returned toSSE tryReturn wait fellBehind caughtUp`;
+  wall wantsPulses cancelReturn crowdSpread failed returned toSSE tryReturn wait fellBehind caughtUp
+  detectsReplays topicOf`;
 const mangleProps = new RegExp(`^(${ownProperties.trim().split(/\s+/).join("|")})$`);
 
 const bundles = {

@@ -103,6 +103,7 @@ type matchSite struct {
 	dir           string
 	plain, public string // the relay's addresses
 	relay         *program
+	token         string // of the backend; "" = none
 
 	commands io.Writer // to the backend
 	replies  *child.Transcript
@@ -122,7 +123,7 @@ func newMatchSite(t *testing.T) *matchSite {
 	}
 	s.plain, s.public = free[0], free[1]
 	s.startRelay("7d")
-	s.startBackend()
+	s.startBackend("http://" + s.plain)
 	relay := "https://" + s.public
 	s.url, s.lateURL = s.serve(relay), s.serve(relay)
 	s.reloader = s.visit("a reloaded page", s.url)
@@ -147,10 +148,10 @@ func (s *matchSite) stopRelay() {
 	}
 }
 
-func (s *matchSite) startBackend() {
+func (s *matchSite) startBackend(relays ...string) {
 	cmd := exec.CommandContext(s.t.Context(), "node", "--input-type=module", "-e", matchBackend)
 	cmd.Dir = examplesSource + "/match-page"
-	cmd.Env = append(os.Environ(), "FRESHET_URL=http://"+s.plain)
+	cmd.Env = append(os.Environ(), "FRESHET_URL="+strings.Join(relays, ","), "FRESHET_TOKEN="+s.token)
 	cmd.Stdout, cmd.Stderr = s.replies, s.replies
 	var err error
 	if s.commands, err = cmd.StdinPipe(); err != nil {
@@ -172,9 +173,9 @@ func (s *matchSite) publish(script string) {
 	}
 }
 
-// serve serves the example's pages with matchProbe, and returns their URL.
-func (s *matchSite) serve(relay string) string {
-	edit := strings.NewReplacer("http://127.0.0.1:8080", relay, "</title>", "</title>"+matchProbe)
+// serve serves the example's pages with matchProbe, and returns their URL. edits are pairs of old and new text.
+func (s *matchSite) serve(relay string, edits ...string) string {
+	edit := strings.NewReplacer(append(edits, "http://127.0.0.1:8080", relay, "</title>", "</title>"+matchProbe)...)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		file := filepath.Join(examplesSource, "match-page/public", path.Base(r.URL.Path))
 		if r.URL.Path == "/freshet.js" {

@@ -38,6 +38,10 @@ export function openWebSocket(request, receiver) {
   async function closed({ code, reason = "" }) {
     socket.onclose = null;
     if (isClosed) return;
+    // Firefox can drop messages that precede a close, so the relay's word alone is no end. After any
+    // message, freshet.end tells, as with SSE.
+    const hasOnlyEnd = code === NORMAL_CLOSURE && reason === "the topic has ended" && !hasMessages;
+    if (hasOnlyEnd) return end({ kind: (await mayHaveEvents(request)) ? "closed" : "ended" });
     // A client without an Origin, which no browser is, gets a refusal as a status that it cannot see.
     const mayBeRefused = code === ABNORMAL_CLOSURE && !hasMessages && !globalThis.document && !request.isDetour;
     const refusal = mayBeRefused && (await askOverHTTP(request).catch(() => undefined));
@@ -96,8 +100,7 @@ function outcomeOfClosure(code, text, hasMessages) {
   const reason = text.slice(prefix.length) || `the WebSocket was closed with code ${code}`;
   const retry = delay ? Number(delay) : undefined;
   const status = code - HTTP_CLOSURES;
-  // A proxy that restarts may close normally too.
-  if (code === NORMAL_CLOSURE) return { kind: reason === "the topic has ended" ? "ended" : "closed" };
+  if (code === NORMAL_CLOSURE) return { kind: "closed" };
   const isRefusal = !hasMessages && [400, 401, 403, 404, 410].includes(status);
   return { kind: isRefusal ? "refused" : "failed", status, reason, retry };
 }
@@ -113,4 +116,13 @@ async function askOverHTTP(request) {
   if (response.status !== 200) return outcomeOf(response, url);
   const { ended, events } = await response.json();
   return ended && !events.length ? { kind: "ended" } : undefined;
+}
+
+/**
+ * Reports whether an ended subscription may have more events. A relay that drains cannot tell. If the
+ * page can use only WebSockets, the close must do.
+ * @param {Request} request
+ */
+function mayHaveEvents(request) {
+  return askOverHTTP(request).then((outcome) => !outcome || outcome.status === 503, () => false);
 }
