@@ -290,3 +290,10 @@ func TestNodePublisherInOtherRuntimes(t *testing.T) {
 	}
 	wantNumbers(t, relay, "requests", 0, 1, 8)
 }
+
+func TestNodePublisherWarnsOfABacklog(t *testing.T) {
+	t.Parallel()
+	if out, err := publisherCommand(t, "node", "testdata/publisher/backlog.mjs").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
