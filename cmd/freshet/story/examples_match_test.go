@@ -70,6 +70,9 @@ func TestMatchPageLife(t *testing.T) {
 	}
 	check("a goal")
 	fan.hasCheered("a goal", 1)
+	fan.match.await("a screen reader gets the goal and the warnings", `
+		document.querySelector("[role=status] > .goal").textContent == "Goal! Leeds 1, <b>Hull 0" &&
+		[...document.querySelectorAll(".warning")].every((e) => e.matches("[role=status] > *"))`)
 
 	s.publish(`correctEntry("eng/1", { number: 1, minute: 1, text: "<i>first" }); deleteEntry("eng/1", 3)`)
 	want.commentary = "#4 #2 <i>first Corrected"

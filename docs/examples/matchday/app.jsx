@@ -52,7 +52,7 @@ function List({ cache, segment, initial, onOpen }) {
         ))}
         {isEmpty && <li>No matches right now.</li>}
       </ul>
-      <div className="warning">Scores may be missing or out of date.</div>
+      <div className="warning" role="alert">Scores may be missing or out of date.</div>
     </>
   );
 }
@@ -71,7 +71,7 @@ function Details({ relay, topic }) {
         <h2>{match ? `${match.home} ${match.score} ${match.away}` : placeholder}</h2>
         <blockquote>{commentary}</blockquote>
       </section>
-      <div className="warning">The score and the commentary may be out of date.</div>
+      <div className="warning" role="alert">The score and the commentary may be out of date.</div>
     </>
   );
 }

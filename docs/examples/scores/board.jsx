@@ -39,7 +39,7 @@ function Board({ relay, initial, league }) {
         {rows.map(([key, { data }]) => <li key={key}>{data.home} {data.score} {data.away}</li>)}
         {isEmpty && <li>No matches right now.</li>}
       </ul>
-      <div className="warning">Scores may be missing or out of date.</div>
+      <div className="warning" role="alert">Scores may be missing or out of date.</div>
     </>
   );
 }

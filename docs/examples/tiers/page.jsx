@@ -71,7 +71,7 @@ function Prices({ quotes }) {
         {rows.map(([symbol, { text }]) => <li key={symbol}>{symbol} {text}</li>)}
         {isEmpty && <li>No prices yet.</li>}
       </ul>
-      <div className="warning">Prices may be missing or out of date.</div>
+      <div className="warning" role="alert">Prices may be missing or out of date.</div>
     </>
   );
 }
