@@ -1,6 +1,8 @@
 package node
 
 import (
+	"bytes"
+	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -13,9 +15,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/miekg/dns"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"golang.org/x/crypto/acme"
 
 	"freshet/cmd/freshet/child"
 	"freshet/cmd/freshet/config"
@@ -140,6 +144,27 @@ func TestACMERenews(t *testing.T) {
 	first := ca.awaitCertificate(t, nil)
 	if second := ca.awaitCertificate(t, first); !second.NotAfter.After(first.NotAfter) {
 		t.Errorf("renewed from %v to %v", first.NotAfter, second.NotAfter)
+	}
+}
+
+func TestACMEReplacesARevokedCertificate(t *testing.T) {
+	t.Parallel()
+	ca := startPebble(t, 90*86400)
+	n := startNode(t, ca.relay)
+	first := ca.awaitCertificate(t, nil)
+	n.stop()
+	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
+	client := acme.Client{DirectoryURL: ca.relay.TLS.ACME.URL, HTTPClient: &http.Client{Transport: transport}}
+	for _, pair := range n.certificates.acme.Certificates {
+		if err := client.RevokeCert(t.Context(), pair.PrivateKey.(crypto.Signer), first.Raw, acme.CRLReasonSuperseded); err != nil {
+			t.Fatal(err)
+		}
+	}
+	waitUntil(t, "a successor would have a later date", func() bool { return time.Since(first.NotBefore) > time.Second })
+	startNode(t, ca.relay)
+	second := ca.awaitCertificate(t, first)
+	if !bytes.Equal(second.RawSubjectPublicKeyInfo, first.RawSubjectPublicKeyInfo) {
+		t.Error("the key was not kept")
 	}
 }
 

@@ -38,7 +38,7 @@ var issuerKey = must(newKey())
 
 func sign(name string, key any, begins time.Time, lifetime time.Duration) []byte {
 	template := &x509.Certificate{DNSNames: []string{name}, NotBefore: begins, NotAfter: begins.Add(lifetime)}
-	return must(x509.CreateCertificate(rand.Reader, template, &x509.Certificate{}, key, issuerKey))
+	return must(x509.CreateCertificate(rand.Reader, template, &x509.Certificate{SubjectKeyId: []byte("issuer")}, key, issuerKey))
 }
 
 // issue returns a key and its certificate, which began so long ago.
@@ -64,12 +64,15 @@ type fakeCA struct {
 	failures, newUsers *rate.Limiter
 	contacts           []string
 	exceeded           []string
+
+	habits
 }
 
 type fakeOrder struct {
 	name, account, status string
 	validatedAt           time.Time
 	chain                 []byte
+	finalizedAt           time.Time
 }
 
 func newFakeCA(targets func() []*Client) *fakeCA {
@@ -113,11 +116,17 @@ func (ca *fakeCA) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Replay-Nonce", "nonce")
 	kind, id, _ := strings.Cut(req.URL.Path[1:], "/")
 	o := ca.orders[id]
+	if ca.refuseForLag(w, kind) {
+		return
+	}
 	switch kind {
 	case ca.failing:
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case "dir":
-		fmt.Fprint(w, `{"newNonce": "https://ca.test/nonce", "newAccount": "https://ca.test/account", "newOrder": "https://ca.test/new"}`)
+		fmt.Fprint(w, `{"newNonce": "https://ca.test/nonce", "newAccount": "https://ca.test/account", "newOrder": "https://ca.test/new",
+			"renewalInfo": "https://ca.test/renewal"}`)
+	case "renewal":
+		ca.serveRenewalInfo(w, id)
 	case "account":
 		sum := sha256.Sum256(r.JWK)
 		thumbprint := base64.RawURLEncoding.EncodeToString(sum[:])
@@ -130,6 +139,11 @@ func (ca *fakeCA) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 		fmt.Fprint(w, `{"status": "valid"}`)
 	case "new":
+		if ca.isRateLimited {
+			w.Header().Set("Retry-After", "600")
+			refuse(w, http.StatusTooManyRequests, "rateLimited")
+			return
+		}
 		if !ca.accounts[r.KID] {
 			http.Error(w, `{"type": "urn:ietf:params:acme:error:accountDoesNotExist"}`, http.StatusBadRequest)
 			return
@@ -145,7 +159,10 @@ func (ca *fakeCA) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		if time.Now().Before(o.validatedAt) {
 			status = "pending"
 		}
-		fmt.Fprintf(w, `{"status": %q, "challenges": [{"type": "dns-01"}, {"type": "tls-alpn-01", "token": %q, "url": "https://ca.test/challenge/%[2]s"}]}`, status, id)
+		if status == "invalid" && ca.failedStatus != "" {
+			status = "pending"
+		}
+		fmt.Fprintf(w, `{"status": %q, "challenges": [{"type": "dns-01"}, %s]}`, status, ca.challenge(id))
 	case "challenge":
 		o.status, o.validatedAt = "valid", time.Now().Add(ca.validationTime)
 		fails := func(c *Client) bool { return !proves(c, o.name, id+"."+o.account) }
@@ -153,17 +170,26 @@ func (ca *fakeCA) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			o.status = "invalid"
 			ca.spend(ca.failures, "failed validations")
 		}
-		fmt.Fprint(w, `{}`)
+		fmt.Fprint(w, ca.challenge(id))
 	case "order":
 		status := "ready"
-		if o.chain != nil {
+		if o.chain != nil && time.Since(o.finalizedAt) >= ca.staysReady {
 			status = "valid"
 		}
 		fmt.Fprintf(w, `{"status": %q, "finalize": "https://ca.test/finalize/%s", "certificate": "https://ca.test/chain/%[2]s"}`, status, id)
 	case "finalize":
 		key := must(x509.ParseCertificateRequest(must(base64.RawURLEncoding.DecodeString(r.CSR)))).PublicKey
+		if ca.blockedKey != nil && ca.blockedKey.Equal(key) {
+			refuse(w, http.StatusBadRequest, ca.keyProblem)
+			return
+		}
 		ca.issued = append(ca.issued, key.(*ecdsa.PublicKey))
 		o.chain = sign(o.name, key, time.Now().Add(-ca.backdating), ca.lifetime)
+		o.finalizedAt = time.Now()
+		if ca.staysReady > 0 {
+			fmt.Fprint(w, `{"status": "processing"}`)
+			return
+		}
 		fmt.Fprintf(w, `{"status": "valid", "certificate": "https://ca.test/chain/%s"}`, id)
 	case "chain":
 		_ = pem.Encode(w, &pem.Block{Type: "CERTIFICATE", Bytes: o.chain})

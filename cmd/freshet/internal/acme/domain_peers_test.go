@@ -16,7 +16,6 @@ func idleClient(url string) *Client {
 }
 
 func TestWhatIsAdopted(t *testing.T) {
-	const day = 24 * time.Hour
 	own := issue(testName, day, 90*day)
 	for name, c := range map[string]struct {
 		own, offered []byte

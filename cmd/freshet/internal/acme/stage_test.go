@@ -20,7 +20,10 @@ import (
 	"freshet/cmd/freshet/config"
 )
 
-const latency = 40 * time.Millisecond
+const (
+	latency = 40 * time.Millisecond
+	day     = 24 * time.Hour
+)
 
 // A stage has relays and a CA in virtual time. Certificates last three hours, and are due after two.
 type stage struct {
