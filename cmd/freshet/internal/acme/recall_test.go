@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/big"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -51,14 +52,15 @@ func TestRecallCostsOneOrder(t *testing.T) {
 	}
 }
 
-// The other relays do not learn of the recall, like those of release 0.11.0.
+// The other relay does not learn of the recall, like one of release 0.11.0.
 func TestWipedMemberAsksAtItsStart(t *testing.T) {
 	play(t, func(s *stage) {
 		old := s.putAged("a", time.Hour)
-		s.start("a", "b")
+		var isDropped atomic.Bool // so c has no certificate yet when it is ready
+		s.drops = func(own Status) bool { return own.Relay == "c" && !isDropped.Swap(true) }
+		s.start("a")
 		time.Sleep(time.Minute)
 		s.recall(old)
-		s.set(silent, "b")
 		s.start("c")
 		time.Sleep(time.Minute)
 		s.wantCurrent("a", "c")
@@ -155,9 +157,11 @@ func TestWhatIsNoRecall(t *testing.T) {
 				time.Sleep(day)
 				s.wantOrders(0)
 				s.wantLogged("level=", 1) // the stored certificate was installed
-				if s.ca.asked != 5 {
-					s.Errorf("%d requests in the first day, want 5", s.ca.asked)
-				}
+				s.ca.with(func() {
+					if s.ca.asked != 5 {
+						s.Errorf("%d requests in the first day, want 5", s.ca.asked)
+					}
+				})
 			})
 		})
 	}
