@@ -292,6 +292,9 @@ func TestNodePublisherInOtherRuntimes(t *testing.T) {
 }
 
 func TestNodePublisherWarnsOfABacklog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs another program")
+	}
 	t.Parallel()
 	if out, err := publisherCommand(t, "node", "testdata/publisher/backlog.mjs").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
