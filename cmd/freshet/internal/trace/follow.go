@@ -79,6 +79,9 @@ func stepOf(q Query, byRelay map[string]Findings) Step {
 		if lacksValue && step.Value.Age >= noticeableLag {
 			step.Behind = append(step.Behind, relay)
 		}
+		if found.Copy != nil && found.Copy.has(MarkLostKeys) {
+			step.lostKeysAt = append(step.lostKeysAt, relay)
+		}
 		if found.Pace != (Pace{}) {
 			if step.Slow == nil {
 				step.Slow = map[string]Pace{}
