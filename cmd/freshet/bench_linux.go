@@ -39,7 +39,8 @@ fails or tells them to move. For a private topic, set FRESHET_TOKEN.
 
 It prints progress on standard error each second, and then a report. The exit status is 1 if an event was
 missed without a gap or doubled, if no new event came, or if a viewer was refused permanently. It is also 1
-if, for the last ten seconds, a viewer had no stream or no value, or was stale or partial.
+if, for the last ten seconds, a viewer had no stream or no value, or was stale or partial. If the topic ends,
+the viewers leave, and nothing is checked afterwards. That is no failure, but the last line says when it happened.
 
 -suite starts relays of its own, and prints each result beside its target. -cluster starts a
 cluster of three relays. It prints how long a subscriber waits for the next event when a relay is killed or

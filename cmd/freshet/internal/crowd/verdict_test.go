@@ -144,3 +144,27 @@ func TestLatePulsesReconnectUnlessTheGeneratorStillLags(t *testing.T) {
 		})
 	}
 }
+
+func TestSaysWhenTheTopicEnded(t *testing.T) {
+	relay := startRelay(t, rig.Settings{})
+	base := "http://" + relay.Address
+	r := rehearse(t, relay, base)
+	r.publish("a")
+	r.awaitDeliveries(testViewers)
+	before := r.survey(time.Now())
+	if before.TopicEnded != 0 || strings.Contains(before.summary(), "ended") {
+		t.Errorf("while the topic is open: %s", before.summary())
+	}
+	if err := relay.Publish(rig.Item{Topic: "scores", Data: "last", End: true}); err != nil {
+		t.Fatal(err)
+	}
+	r.await("the end", func() bool { return r.survey(time.Now()).TopicEnded > 0 })
+	report := r.stop()
+	if report.TopicEnded < before.Seconds || report.TopicEnded > report.Seconds {
+		t.Errorf("the end is at %v, want it between %v and %v", report.TopicEnded, before.Seconds, report.Seconds)
+	}
+	want := "ended after " + rounded(report.TopicEnded).String() + ", so the viewers left and nothing was checked afterwards"
+	if !report.Passed || !strings.HasSuffix(report.Result, want) {
+		t.Errorf("the result is %q, want a pass with %q", report.Result, want)
+	}
+}

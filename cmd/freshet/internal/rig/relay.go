@@ -136,6 +136,7 @@ type Item struct {
 	Event  string `json:"event,omitempty"`
 	ID     string `json:"id,omitempty"`
 	Remove bool   `json:"remove,omitempty"`
+	End    bool   `json:"end,omitempty"`
 }
 
 // Publish commits a batch.
