@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"syscall"
 	"testing"
 )
@@ -29,5 +30,23 @@ func TestFull(t *testing.T) {
 	defer j.Close()
 	if found["a"] != "2;" {
 		t.Errorf("found %v", found)
+	}
+}
+
+func TestWritesLeaveNoFilesOpen(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector would close them
+	folder, err := filepath.EvalSymlinks(t.TempDir())
+	must(t, err)
+	j, _, _ := open(t, folder)
+	for range 100 {
+		put(t, j, "a", Whole, "1", false)
+	}
+	j.Close()
+	descriptors, err := filepath.Glob("/proc/self/fd/*")
+	must(t, err)
+	for _, descriptor := range descriptors {
+		if path, _ := os.Readlink(descriptor); filepath.Dir(path) == folder {
+			t.Fatalf("%s is still open", path)
+		}
 	}
 }

@@ -58,3 +58,17 @@ func TestDeletedDataFilesAreReported(t *testing.T) {
 		t.Errorf("losses are reported for %q, want %q; error: %v", got, lost, err)
 	}
 }
+
+// Files are deleted oldest first, so one that stayed would keep all later ones.
+func TestFileWithoutIndexIsDeleted(t *testing.T) {
+	j, _, _ := open(t, threeFiles(t).folder)
+	defer j.Close()
+	oldest, second := j.files[0], j.files[1]
+	must(t, os.Remove(oldest.indexPath()))
+	write(t, j, record("a", Whole, "3"), record("b", Whole, "3"))
+	for _, f := range []*file{oldest, second} {
+		if _, err := os.Stat(f.path); !os.IsNotExist(err) {
+			t.Errorf("%s was not deleted: %v", f.name(), err)
+		}
+	}
+}

@@ -193,3 +193,16 @@ func FuzzSideFiles(f *testing.F) {
 		}
 	})
 }
+
+// The file that a release without side files has deleted held all records of a forgotten topic.
+func TestForgottenTopicInACompactedFileIsNoLoss(t *testing.T) {
+	j, _, _ := open(t, t.TempDir())
+	write(t, j, record("a", Whole, "1"), record("forgotten", Whole, "1"), record("forgotten", Gone, ""))
+	j.files[0].sealed = true
+	write(t, j, record("b", Whole, "1"))
+	j.Close()
+	newest, rewritten := j.files[1], record("a", Whole, "2")
+	must(t, writeAt(newest.path, appendFrame(nil, newest.mark, &rewritten), newest.size, false))
+	must(t, os.Remove(j.files[0].path))
+	wantHistory(t, j.folder, map[string]string{"a": "2+;", "b": "1+;"})
+}
