@@ -55,6 +55,7 @@ func TestAdminPageWithToken(t *testing.T) {
 	step("inspect", `catalog.querySelector("a").click()`, `inspector.open && /^AAPL\d+ sold$/.test(state.rows[1].textContent)`)
 	publish("quotes/a&b?key=AAPL", "<b>new</b>")
 	step("follow", "", `/^AAPL\d+ s<b>new<\/b>$/.test(state.rows[1].textContent) && state.rows.length == 2 && tail.rows.length == 3`)
+	step("keyboard", `tail.parentElement.focus()`, `document.activeElement == tail.parentElement`)
 	step("age", "Date.now = () => new Date().getTime() + 3600e3", `/^([2-9]|\d\d) s$/.test(state.rows[1].cells[1].textContent)`)
 	step("trace", `state.querySelector("button").click()`,
 		`tracer.open && cause.textContent.includes("Likely cause") && steps.querySelector("code").textContent == "<b>new</b>" && steps.children.length == 2`)
