@@ -18,7 +18,7 @@
 // with their defaults. Each key is also an environment variable (topics.events is
 // FRESHET_TOPICS_EVENTS) and a flag (-set topics.events=100). Flags win over the
 // environment, that over the file (-config, or FRESHET_CONFIG), that over the defaults.
-// "freshet check FILE" prints every mistake in a file, with its line.
+// "freshet check FILE" prints every mistake in a file, with its line or key.
 //
 // Commands that talk to a relay find it by -url or FRESHET_URL, and send FRESHET_TOKEN as
 // bearer token. Those that ask its admin listener find that by -admin or FRESHET_ADMIN,

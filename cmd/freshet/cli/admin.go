@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"freshet/cmd/freshet/admin"
@@ -26,7 +27,7 @@ type Admin struct{ url, file string }
 // DefineAdmin declares -admin and -config.
 func DefineAdmin(flags *flag.FlagSet) *Admin {
 	a := &Admin{}
-	flags.StringVar(&a.url, "admin", "", "the `URL` of a relay's admin listener (or FRESHET_ADMIN; default "+defaultAdmin+"); its token is FRESHET_ADMIN_TOKEN")
+	flags.StringVar(&a.url, "admin", "", "the `URL` or HOST:PORT of a relay's admin listener (or FRESHET_ADMIN; default "+defaultAdmin+"); its token is FRESHET_ADMIN_TOKEN")
 	flags.StringVar(&a.file, "config", "", "without -admin, use listen.admin of this configuration `FILE` (or FRESHET_CONFIG)")
 	return a
 }
@@ -56,6 +57,9 @@ func (a *Admin) ask(ctx context.Context, t *Terminal, path string, do func(ctx c
 		if token == "" {
 			token = installedToken(installedFolder, relay)
 		}
+	}
+	if isAddress(relay) {
+		relay, _ = listenerURL(relay) // it takes any address
 	}
 	if !isURL(relay) {
 		return Misuse("-admin %q is not a URL of the form http://HOST:PORT", relay)
@@ -100,6 +104,16 @@ func listenerURL(address string) (string, error) {
 		host = "127.0.0.1"
 	}
 	return "http://" + net.JoinHostPort(host, port), nil
+}
+
+// isAddress reports whether text has the form HOST:PORT, as listen.admin does.
+func isAddress(text string) bool {
+	_, port, err := net.SplitHostPort(text)
+	if err != nil {
+		return false
+	}
+	_, err = strconv.ParseUint(port, 10, 16)
+	return err == nil
 }
 
 func isURL(text string) bool {

@@ -20,7 +20,7 @@ func (all Commands) help() *Command {
 				}
 				c := all.Find(args[0])
 				if c == nil {
-					return Misuse("there is no command %q", args[0])
+					return all.unknown(args[0])
 				}
 				c.writeHelp(t.Stdout)
 				return nil

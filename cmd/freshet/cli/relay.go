@@ -95,6 +95,12 @@ func Topic(args []string) (topic string, rest []string, err error) {
 	if len(args) == 0 {
 		return "", nil, Misuse("needs a TOPIC")
 	}
+	if isURL(args[0]) {
+		return "", nil, Misuse("a TOPIC is only the part of a URL after /events/; to read or publish it, name the relay with -url")
+	}
+	if strings.Contains(args[0], "*") {
+		return "", nil, Misuse("%q: there are no wildcards, so name each topic", args[0])
+	}
 	topic, err = sse.ParseTopic(args[0])
 	if err != nil {
 		return "", nil, Misuse("%q: %v", args[0], err)

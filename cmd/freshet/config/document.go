@@ -68,11 +68,11 @@ func (d *document) section(path string, node *yaml.Node, v reflect.Value) {
 	d.mapping(path, node, func(name string, key, value *yaml.Node) {
 		field, ok := byName[name]
 		if !ok && isNull(value) && nearest(name, known) == "" { // it may be a secret that has lost its key
-			d.at(key, path, "a word without \": VALUE\" is an "+unknownKey(name, known))
+			d.at(key, path, "a word without \": VALUE\" is an "+unknownKey(path, name, known))
 			return
 		}
 		if !ok {
-			d.at(key, join(path, name), unknownKey(name, known))
+			d.at(key, join(path, name), unknownKey(path, name, known))
 			return
 		}
 		d.origin[join(path, name)] = d.place(key)

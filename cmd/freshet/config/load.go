@@ -170,7 +170,7 @@ func (l *loader) environ(environ []string) {
 		if i < 0 {
 			for section := range sections {
 				if strings.HasPrefix(name, section) && !injected.MatchString(name) {
-					l.problems = append(l.problems, Problem{Where: name, Text: unknownKey(name, variables)})
+					l.problems = append(l.problems, Problem{Where: name, Text: unknownKey("", name, variables)})
 				}
 			}
 			continue
@@ -191,7 +191,7 @@ func (l *loader) flags(settings []Setting) {
 	for _, s := range settings {
 		i := slices.IndexFunc(known, func(k key) bool { return k.path == s.Key })
 		if i < 0 {
-			l.problems = append(l.problems, Problem{Where: s.Flag, Key: s.Key, Text: unknownKey(s.Key, Keys())})
+			l.problems = append(l.problems, Problem{Where: s.Flag, Key: s.Key, Text: unknownKey("", s.Key, Keys())})
 			continue
 		}
 		if s.Key == "feeds" {

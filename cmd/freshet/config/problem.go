@@ -1,8 +1,11 @@
 package config
 
 import (
+	"reflect"
 	"slices"
 	"strings"
+
+	"freshet/cmd/freshet/internal/words"
 )
 
 // Problem is one mistake in the configuration.
@@ -34,36 +37,22 @@ func (ps Problems) Error() string {
 func nearest(name string, known []string) string {
 	best, least := "", 1+len(name)/3 // more changes than that is another word
 	for _, k := range known {
-		if d := edits(name, k); d <= least {
+		if d := words.Edits(name, k); d <= least {
 			best, least = k, d-1
 		}
 	}
 	return best
 }
 
-// edits is the Levenshtein distance of a and b.
-func edits(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			change := diagonal
-			if a[i] != b[j] {
-				change++
-			}
-			diagonal = row[j+1]
-			row[j+1] = slices.Min([]int{change, row[j] + 1, diagonal + 1})
+// unknownKey returns the text of a problem with an unknown key. It proposes a known one.
+// name is a key within section, or a whole path or variable if section is "".
+func unknownKey(section, name string, known []string) string {
+	for setting := range fields(reflect.ValueOf(Rule{})) {
+		path := "topics." + setting
+		if join(section, name) == path || name == Variable(path) {
+			return "unknown key: " + setting + " belongs in a rule of topics.rules"
 		}
 	}
-	return row[len(b)]
-}
-
-// unknownKey returns the text of a problem with an unknown key. It proposes a known one.
-func unknownKey(name string, known []string) string {
 	if near := nearest(name, known); near != "" {
 		return "unknown key: did you mean " + near + "?"
 	}

@@ -51,6 +51,7 @@ func (p Process) Run(ctx context.Context) error {
 		return err
 	}
 	logAccess(log, conf)
+	logEmptyStart(log, conf)
 	n.reloader = &reloader{node: n, hangups: hangups, layers: p.Config, level: &level, current: conf}
 	n.metrics.MustRegister(n.reloader.metric(), out.metric())
 	n.background = append(n.background, n.reloader.watch, new(collector).run, n.startSuccessors)
@@ -91,4 +92,12 @@ func newLog(c config.Log, level slog.Leveler, w io.Writer) *slog.Logger {
 func levelOf(c config.Log) (level slog.Level) {
 	_ = level.UnmarshalText([]byte(c.Level)) // Load has checked it
 	return level
+}
+
+// logEmptyStart tells the operator of a relay whose topics nothing restores after a restart.
+func logEmptyStart(log *slog.Logger, c *config.Config) {
+	isRestored := c.History.Dir != "" || c.Cluster.On() || c.Mirror.On()
+	if !isRestored && !c.Dev {
+		log.Info("all topics start empty, and pages get no mark for that: set history.dir to keep them across restarts")
+	}
 }

@@ -1,4 +1,5 @@
 // Package words has the words that settings take, for the configuration's loader and its schema.
+// It also measures misspellings.
 package words
 
 import (
