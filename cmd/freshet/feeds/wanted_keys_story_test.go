@@ -360,18 +360,18 @@ func TestWithheldPatchesEndWithTheirSubscription(t *testing.T) {
 				})
 				time.Sleep(100 * time.Millisecond)
 			}
-			send(whole("A", `{"bid":1,"ask":2}`), `{"gap":true}`)
+			send(whole("A", `{"ask":2,"bid":1}`), `{"gap":true}`)
 			leave := s.watch(1, "NEW")
 			send(patch("NEW", `{"bid":7}`))
-			s.WantState("quotes", "partial", `{"bid":1,"ask":2}`)
-			want := []string{"partial", `{"bid":3,"ask":4}`, `{"bid":7}`}
+			s.WantState("quotes", "partial", `{"ask":2,"bid":1}`)
+			want := []string{"partial", `{"ask":4,"bid":3}`, `{"bid":7}`}
 			if isReleased {
 				leave()
-				want = []string{`{"bid":3,"ask":4}`}
+				want = []string{`{"ask":4,"bid":3}`}
 			}
 			s.watch(2, "OTHER") // the plan changes in both cases
 			time.Sleep(2 * time.Minute)
-			send(whole("A", `{"bid":3,"ask":4}`))
+			send(whole("A", `{"ask":4,"bid":3}`))
 			s.WantState("quotes", want...)
 		})
 	}

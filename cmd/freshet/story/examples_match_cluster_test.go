@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"freshet/cmd/freshet/child"
-	"freshet/cmd/freshet/internal/tools/faultproxy"
 )
 
 // startMatchCluster starts three relays with the example's configuration, which need no heartbeats.
@@ -36,6 +35,12 @@ func startMatchCluster(t *testing.T) (relays []*chaosRelay) {
 // A relay hangs with the first attempt of a snapshot, and wakes after the next goal. Then the match ends.
 func TestScriptShowsTheFinalScore(t *testing.T) {
 	t.Parallel()
+	for _, transport := range []string{"sse", "websocket"} {
+		t.Run(transport, func(t *testing.T) { testFinalScore(t, transport) })
+	}
+}
+
+func testFinalScore(t *testing.T, transport string) {
 	s := &matchSite{t: t, token: chaosToken, open: startBrowser(t), replies: child.NewTranscript()}
 	relays := startMatchCluster(t)
 	s.startBackend(relays[0].url, relays[1].url, relays[2].url)
@@ -43,42 +48,31 @@ func TestScriptShowsTheFinalScore(t *testing.T) {
 		globalThis.summaryOf = (...score) => ({ ...leeds, status: "live", minute: 90, score });
 		setSummary("eng/1", summaryOf(1, 1), "goal"); comment(1, 2); setChances("eng/1", { minute: 0, home: 40, away: 30 })`)
 
-	// Each visitor has a path of its own, since a browser allows only six streams to an address without TLS.
-	paths := map[*matchVisitor]*faultproxy.Proxy{}
-	visit := func(name string, r *chaosRelay) (visitors []*matchVisitor) {
-		for _, transport := range []string{"sse", "websocket"} {
-			path := newProxy(t, r.url)
-			url := s.serve(path.URL(), `undefined : "websocket"`, "undefined : "+strconv.Quote(transport))
-			v := s.visit(name+" over "+transport, url)
-			paths[v] = path
-			visitors = append(visitors, v)
-		}
-		return visitors
+	// Each visitor has an address of its own, since a browser allows only six streams to one without TLS.
+	visit := func(name, relay string) *matchVisitor {
+		return s.visit(name, s.serve(relay, `undefined : "websocket"`, "undefined : "+strconv.Quote(transport)))
 	}
 	want := matchScreen{commentary: commentaryOf(2, 1), chart: "Home 40% Away 30% 1 bars"}
 	setScore := func(score string) {
 		want.score = "Leeds " + score + " <b>Hull 90′"
 		want.list = want.score
 	}
-	see := func(stage string, visitors []*matchVisitor, maxGoals int) {
+	see := func(stage string, v *matchVisitor, maxGoals int) {
 		t.Helper()
-		for _, v := range visitors {
-			v.sees(stage, want)
-			// A page that a stall has made stale rightly keeps quiet.
-			if got, _ := strconv.Atoi(v.match.evaluate("String(goals)")); got > maxGoals {
-				t.Fatalf("%s: %s has announced %d goals, want at most %d", stage, v.name, got, maxGoals)
-			}
+		v.sees(stage, want)
+		// A page that a stall has made stale rightly keeps quiet.
+		if got, err := strconv.Atoi(v.match.evaluate("String(goals)")); err != nil || got > maxGoals {
+			t.Fatalf("%s: %s has announced %d goals (%v), want at most %d", stage, v.name, got, err, maxGoals)
 		}
 	}
-	resuming := visit("a resuming page", relays[0])
-	open := visit("an open page", relays[1])
+	path := newProxy(t, relays[0].url)
+	resuming := visit("a resuming page", path.URL())
+	open := visit("an open page", relays[1].url)
 	setScore("1–1")
 	see("a draw", resuming, 0)
 	see("a draw", open, 0)
 
-	for _, v := range resuming {
-		paths[v].Shut()
-	}
+	path.Shut()
 	if err := relays[0].pause(); err != nil {
 		t.Fatal(err)
 	}
@@ -90,16 +84,14 @@ func TestScriptShowsTheFinalScore(t *testing.T) {
 	if err := relays[0].resume(); err != nil {
 		t.Fatal(err)
 	}
-	woken := visit("a page at the relay that woke", relays[0])
+	woken := visit("a page at the relay that woke", relays[0].url)
 	see("the relay is back", woken, 0)
 
 	s.publish(`closeMatch("eng/1")`)
+	path.ForwardTo(relays[0].url)
 	want.list = noMatches
 	see("the end", open, 1)
 	see("the end", woken, 0)
-	for _, v := range resuming {
-		paths[v].ForwardTo(relays[0].url)
-	}
+	see("the end", visit("a late page", relays[2].url), 0)
 	see("the end", resuming, 0)
-	see("the end", visit("a late page", relays[2]), 0)
 }

@@ -61,10 +61,10 @@ async function retryAtAMock() {
  * after a pause. An abort there would hang the process, so it fails the scene first.
  */
 function beforeNextWrite(callback) {
-  const { mock: { calls } } = mock.method(globalThis, "fetch");
+  const fetch = mock.method(globalThis, "fetch");
   return new Promise((done) => subscribe("undici:client:sendHeaders", done)).then(() => {
     callback();
-    if (!calls.at(-1).arguments[1].signal.aborted) return;
+    if (!fetch.mock.calls.at(-1).arguments[1].signal.aborted) return;
     console.error("the request was aborted before its write");
     process.kill(process.pid, "SIGKILL");
   });
