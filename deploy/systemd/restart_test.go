@@ -21,7 +21,8 @@ func unitValues(t *testing.T, name string) (words []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(unit)) {
+	joined := strings.ReplaceAll(string(unit), "\\\n", " ")
+	for line := range strings.Lines(joined) {
 		if value, ok := strings.CutPrefix(line, name+"="); ok {
 			words = append(words, strings.Fields(value)...)
 		}
