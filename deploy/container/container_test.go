@@ -78,6 +78,19 @@ func TestImage(t *testing.T) {
 	}
 }
 
+// Docker's classic builder creates a WORKDIR as root, whatever USER says, and COPY keeps the owner of a
+// directory that exists. TestImage cannot show that, since buildah gives a WORKDIR to the user.
+func TestVolumeIsCreatedWithItsOwner(t *testing.T) {
+	text, err := os.ReadFile("Containerfile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := string(regexp.MustCompile(`(?m)^[A-Z]+ .*/var/lib/freshet$`).Find(text))
+	if !strings.HasPrefix(first, "COPY ") || !strings.Contains(first, " --chown=65532:65532 ") {
+		t.Errorf("the volume's directory is created by %q, want COPY --chown=65532:65532", first)
+	}
+}
+
 // On a Mac, Go builds for Darwin by default. The image needs a Linux binary, which a Mac cannot run.
 func TestStepsWorkOnAMac(t *testing.T) {
 	if testing.Short() {
