@@ -89,6 +89,9 @@ func testFinalScore(t *testing.T, transport string) {
 
 	s.publish(`closeMatch("eng/1")`)
 	path.ForwardTo(relays[0].url)
+	const endBackoff = `for (const page of [window, frames[0]]) page?.dispatchEvent(new Event("online"))`
+	resuming.list.run(endBackoff)
+	resuming.match.run(endBackoff)
 	want.list = noMatches
 	see("the end", open, 1)
 	see("the end", woken, 0)

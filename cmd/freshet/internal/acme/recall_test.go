@@ -156,7 +156,12 @@ func TestWhatIsNoRecall(t *testing.T) {
 				s.start("a")
 				time.Sleep(day)
 				s.wantOrders(0)
-				s.wantLogged("level=", 1) // the stored certificate was installed
+				failures := 0
+				if name == "not JSON" || name == "error" {
+					failures = 1 // only at the start
+				}
+				s.wantLogged("ACME renewal information not obtained", failures)
+				s.wantLogged("level=", 1+failures) // the stored certificate was installed
 				s.ca.with(func() {
 					if s.ca.asked != 5 {
 						s.Errorf("%d requests in the first day, want 5", s.ca.asked)
