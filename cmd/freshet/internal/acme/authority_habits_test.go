@@ -163,3 +163,24 @@ func TestLasting404IsLoggedAsSuch(t *testing.T) {
 		s.wantLogged(`error="404 `, 2) // a warning and an error
 	})
 }
+
+func TestLostOrderIsReplaced(t *testing.T) {
+	play(t, func(s *stage) {
+		s.ca.habits = habits{lagging: "finalize", lag: day}
+		s.start("a")
+		time.Sleep(10 * time.Second)
+		s.ca.with(func() {
+			s.ca.failing = "finalize"
+			s.ca.lagging = "order"
+		})
+		time.Sleep(25 * time.Second)
+		s.wantLogged("WARN", 1)
+		s.ca.with(func() {
+			s.ca.failing = ""
+			s.ca.lagging = ""
+		})
+		time.Sleep(time.Minute)
+		s.wantCurrent("a")
+		s.wantOrders(2)
+	})
+}
