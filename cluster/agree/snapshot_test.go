@@ -125,6 +125,22 @@ func TestKeyOfUnchangedSnapshotIsTakenWithVersions(t *testing.T) {
 	}
 }
 
+func TestSnapshotsWithoutVersionsLeaveRoomForOthers(t *testing.T) {
+	for want, s := range map[int]*scenario{1: newScenario(t, "ab", fewKeys), 2: newScenario(t, "ab", byVersion)} {
+		s.publish("b", "a=1")
+		s.snapshot("b", "first", "a=1")
+		for _, r := range s.relays {
+			r.unchangedSnapshots.left = reservedForVersions
+		}
+		s.snapshot("b", "second", "a=1")
+		for _, name := range s.names {
+			if got := s.log(name).drops().len(); got != want {
+				t.Errorf("%s remembers %d snapshots, want %d", name, got, want)
+			}
+		}
+	}
+}
+
 func TestConcurrentSnapshotsDoNotMix(t *testing.T) {
 	s := newScenario(t, "ab", fewKeys)
 	s.publish("b", "a=1")
