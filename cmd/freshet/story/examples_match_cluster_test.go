@@ -71,6 +71,10 @@ func testFinalScore(t *testing.T, transport string) {
 	setScore("1–1")
 	see("a draw", resuming, 0)
 	see("a draw", open, 0)
+	eventually(t, "the page uses "+transport, func() (string, bool) {
+		sockets := relays[1].count("freshet_relay_websockets")
+		return fmt.Sprint(sockets, " WebSockets"), (sockets > 0) == (transport == "websocket")
+	})
 
 	path.Shut()
 	if err := relays[0].pause(); err != nil {

@@ -37,8 +37,9 @@ async function start(t, topics, options) {
     following, sockets, statuses, control, pass,
     goal: (id, data, more) => send({ event: "goal", key: "match", id, data, ...more }),
     async close(code, reason) {
-      await sockets.at(-1).onclose({ code, reason });
-      await pass(3000);
+      const closed = sockets.at(-1).onclose({ code, reason });
+      await pass(3500);
+      await closed;
     },
   };
 }
@@ -112,7 +113,9 @@ test("a client that has lost the last messages resumes", async (t) => {
 
 for (const [name, respond, want] of [
   ["has events", async () => Response.json({ ended: true, events: [{}] }), "waiting"],
-  ["drains", async () => new Response("", { status: 503 }), "waiting"],
+  ["drains", async () => Response.json({ status: 503 }, { status: 503 }), "waiting"],
+  ["has a proxy for WebSockets only", async () => new Response("", { status: 503 }), "ended"],
+  ["does not respond", (_, { signal }) => new Promise((_, reject) => signal.addEventListener("abort", reject)), "ended"],
   ["has none", async () => Response.json({ ended: true, events: [] }), "ended"],
   ["cannot be asked", () => Promise.reject(new TypeError("blocked by the page's policy")), "ended"],
 ]) {

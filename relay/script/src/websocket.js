@@ -10,6 +10,7 @@ import { fetchOptionsOf } from "./sse.js";
 const NORMAL_CLOSURE = 1000;
 const ABNORMAL_CLOSURE = 1006;
 const HTTP_CLOSURES = 4000; // plus the status
+const END_CHECK_TIMEOUT = 3e3; // ms; within the policy's wait for a first byte
 
 /** @type {Transport} */
 export function openWebSocket(request, receiver) {
@@ -106,23 +107,40 @@ function outcomeOfClosure(code, text, hasMessages) {
 }
 
 /**
- * Requests a JSON page of the same subscription, and returns its outcome if that is final.
+ * Requests a JSON page of the same subscription.
+ * @param {Request} request
+ * @param {AbortSignal} [signal]
+ */
+function fetchPage(request, signal) {
+  const url = `${request.url.replace(/&added=[^&]*/, "")}&format=json&limit=1`;
+  return fetch(url, { ...fetchOptionsOf(request, "application/json"), signal });
+}
+
+/**
+ * Returns the outcome of a JSON page if that is final.
  * @param {Request} request
  * @returns {Promise<Outcome | undefined>}
  */
 async function askOverHTTP(request) {
-  const url = `${request.url.replace(/&added=[^&]*/, "")}&format=json&limit=1`;
-  const response = await fetch(url, fetchOptionsOf(request, "application/json"));
-  if (response.status !== 200) return outcomeOf(response, url);
+  const response = await fetchPage(request);
+  if (response.status !== 200) return outcomeOf(response, request.url);
   const { ended, events } = await response.json();
   return ended && !events.length ? { kind: "ended" } : undefined;
 }
 
 /**
- * Reports whether an ended subscription may have more events. A relay that drains cannot tell. If the
- * page can use only WebSockets, the close must do.
+ * Reports whether an ended subscription may have more events.
  * @param {Request} request
  */
-function mayHaveEvents(request) {
-  return askOverHTTP(request).then((outcome) => !outcome || outcome.status === 503, () => false);
+async function mayHaveEvents(request) {
+  const stop = new AbortController();
+  const timer = setTimeout(() => stop.abort(), END_CHECK_TIMEOUT);
+  try {
+    const { events, status } = await (await fetchPage(request, stop.signal)).json();
+    return events?.length > 0 || status === 503; // the problem of a relay that drains
+  } catch {
+    return false; // a 204, or the page can use only WebSockets
+  } finally {
+    clearTimeout(timer);
+  }
 }
