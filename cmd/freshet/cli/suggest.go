@@ -20,8 +20,12 @@ func (all Commands) unknown(name string) error {
 	return Misuse("there is no command %q", name)
 }
 
-// isTypo allows one edit, or swapped letters. Names are so short that two edits make another word.
+// isTypo allows one edit, or swapped letters. Names are so short that two edits make another word,
+// and so does another first letter.
 func isTypo(typed, name string) bool {
+	if !strings.HasPrefix(typed, name[:1]) {
+		return false
+	}
 	letters := func(word string) []byte { return slices.Sorted(slices.Values([]byte(word))) }
 	return words.Edits(typed, name) == 1 || slices.Equal(letters(typed), letters(name))
 }
