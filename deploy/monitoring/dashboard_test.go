@@ -15,6 +15,7 @@ import (
 type panel struct {
 	Type, Title string
 	Targets     []target
+	FieldConfig json.RawMessage
 }
 
 type target struct {
