@@ -38,11 +38,19 @@ func (n *Node) serveTrace(w http.ResponseWriter, r *http.Request) {
 		writeProblem(w, http.StatusForbidden, traceNeedsToken)
 		return
 	}
-	if result.IsOfNothing() {
-		writeProblem(w, http.StatusNotFound, "no relay has the topic "+q.Topic+", and no feed or view writes to it; \"freshet topics\" lists the topics")
-		return
+	warning := ""
+	if !slices.Contains(result.Missing, n.traceName()) {
+		warning = n.clusterWarning()
 	}
-	writeJSON(w, http.StatusOK, result)
+	switch {
+	case !result.IsOfNothing():
+		result.Cause = result.Cause.WithWarning(warning)
+		writeJSON(w, http.StatusOK, result)
+	case warning != "":
+		writeProblem(w, http.StatusNotFound, "the topic "+q.Topic+" was not found, but "+warning)
+	default:
+		writeProblem(w, http.StatusNotFound, "no relay has the topic "+q.Topic+", and no feed or view writes to it; \"freshet topics\" lists the topics")
+	}
 }
 
 // askFindings is a trace.Ask. All relays look at the same time, so that their ages compare.

@@ -5,6 +5,9 @@ export const tokenKey = "freshet.admin_token";
 
 const timeout = 15_000;
 
+/** After so many milliseconds without a response, what the page shows no longer counts as current. */
+const overdueAfter = 5000;
+
 /** Aborted when the relay responds 401. All polling ends then. */
 export const session = new AbortController();
 
@@ -48,19 +51,24 @@ export async function get(path, query) {
  * @template T
  * @param {number} interval in milliseconds
  * @param {() => Promise<T>} load @param {(result: T) => void} show @param {(message: string) => void} fail
+ * @param {(message: string) => void} [warn] is called when a response is overdue, but may still come
  * @returns {() => void} stops polling, and discards a response that is in flight
  */
-export function poll(interval, load, show, fail) {
+export function poll(interval, load, show, fail, warn = fail) {
   let stopped = false;
   const active = () => !stopped && !session.signal.aborted;
   (async () => {
     while (active()) {
+      const overdue = setTimeout(() => {
+        if (active()) warn(`waiting for over ${overdueAfter / 1000} s`);
+      }, overdueAfter);
       try {
         const result = await load();
         if (active()) show(result);
       } catch (error) {
         if (active()) fail(error instanceof Error ? error.message : String(error));
       }
+      clearTimeout(overdue);
       await new Promise(resolve => setTimeout(resolve, interval));
     }
   })();

@@ -59,6 +59,8 @@ function follow(topic) {
   stop = poll(interval, () => Promise.all([read({ from: "state" }), readTail()]), pages => show(topic, pages), message => {
     $("inspectorNotice").textContent = `Cannot read this topic: ${message}`;
     $("contents").hidden = true;
+  }, message => {
+    $("inspectorNotice").textContent = `The relay does not respond (${message}). Any values below are stale.`;
   });
   $("pause").textContent = "Pause";
   $("pause").onclick = () => {

@@ -46,6 +46,8 @@ const charts = { viewers: [], deliveries: [], delay: [] };
 export function startOverview() {
   poll(interval, () => /** @type {Promise<Record<string, Census>>} */ (get("top")), show, message => {
     $("dashboard").hidden = false;
+    $("dashboard").classList.add("stale");
+    document.title = "disconnected · freshet admin";
     $("health").replaceChildren(pill("disconnected", "bad"));
     $("trouble").textContent = `The relay does not respond (${message}). The figures below are stale.`;
   });
@@ -70,6 +72,7 @@ function show(response) {
   showClients(relays);
   showRejections(relays);
   $("dashboard").hidden = false;
+  $("dashboard").classList.remove("stale");
   document.title = `${$("viewers").textContent} viewers · freshet admin`;
 }
 
