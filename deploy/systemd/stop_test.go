@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -14,15 +15,23 @@ import (
 	"freshet/deploy/internal/stage"
 )
 
-// stopCommand returns the unit's ExecStop, to run with these variables.
+// stopScripts returns the shell script of each ExecStop of the unit.
+func stopScripts(t *testing.T) (scripts []string) {
+	t.Helper()
+	commands := strings.Join(unitValues(t, "ExecStop"), " ")
+	for _, match := range regexp.MustCompile(`-/bin/sh -c '(.*?)'`).FindAllStringSubmatch(commands, -1) {
+		scripts = append(scripts, strings.ReplaceAll(match[1], "$$", "$"))
+	}
+	if len(scripts) == 0 {
+		t.Fatalf("ExecStop is %q, want a shell script whose failure does not fail the unit", commands)
+	}
+	return scripts
+}
+
+// stopCommand returns the unit's first ExecStop, to run with these variables.
 func stopCommand(t *testing.T, variables ...string) *exec.Cmd {
 	t.Helper()
-	line := strings.Join(unitValues(t, "ExecStop"), " ")
-	script, ok := strings.CutPrefix(line, "-/bin/sh -c ")
-	if !ok {
-		t.Fatalf("ExecStop is %q, want a shell script whose failure does not fail the unit", line)
-	}
-	script = strings.ReplaceAll(strings.Trim(script, "'"), "$$", "$")
+	script := stopScripts(t)[0]
 	ctx, cancel := context.WithTimeout(t.Context(), stage.Patience)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", script)
@@ -65,6 +74,13 @@ func TestStopWaitsForTheDrain(t *testing.T) {
 				t.Errorf("the relay ended with %v, want status 0", err)
 			}
 		})
+	}
+}
+
+// systemd 257 accepts a new main process while ExecStop runs, and only the next command gets its MAINPID.
+func TestStopIsRepeatedForASuccessor(t *testing.T) {
+	if scripts := stopScripts(t); len(scripts) != 2 || scripts[0] != scripts[1] {
+		t.Errorf("ExecStop runs %q, want the same script twice", scripts)
 	}
 }
 
