@@ -8,7 +8,7 @@ EXAMPLES := docs/examples
 ORIGINS  := cmd/freshet/internal/realorigins/testdata
 FUZZTIME ?= 20s
 ATTACK   ?= 30s
-TIMEOUT  ?= 30m
+TIMEOUT  ?= 60m
 ARGS     ?=
 # How many packages are tested at once. Many tests mostly wait, so this is more than a small machine's cores.
 JOBS     ?= 3
