@@ -19,9 +19,11 @@ func (p *puppet) endStream(why topic.Ending) (drain func()) {
 	p.session.Encoder().Append(nil, &topic.Item{Kind: topic.ItemClose, Ending: why})
 	for !p.over && p.pull() {
 	}
-	if f, err := ws.ReadFrame(&p.wire); err != nil || f.Header.OpCode != ws.OpClose {
-		p.t.Fatalf("got %+v and %v, want a close frame", f, err)
+	header, err := ws.ReadHeader(&p.wire)
+	if err != nil || header.OpCode != ws.OpClose {
+		p.t.Fatalf("got %+v and %v, want a close frame", header, err)
 	}
+	p.wire.Next(int(header.Length))
 	return drain
 }
 
