@@ -8,7 +8,7 @@ import (
 	"freshet/cmd/freshet/cli"
 )
 
-// A firstContact says so at once if the first attempt at each relay fails, since a URL is then probably
+// A firstContact warns at once if the first attempt at each relay fails, since a URL is then probably
 // wrong. The SDK reports an outage only after 12 s.
 type firstContact struct {
 	next     http.RoundTripper

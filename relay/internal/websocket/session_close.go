@@ -35,7 +35,7 @@ func (s *Session) sendClose() {
 	}
 	if s.input != nil {
 		s.input.delayed = nil
-		s.waker.Wake() // reading may have paused for that message
+		s.waker.Wake() // reading may have paused for the delayed message
 	}
 }
 

@@ -39,8 +39,8 @@ export function openWebSocket(request, receiver) {
   async function closed({ code, reason = "" }) {
     socket.onclose = null;
     if (isClosed) return;
-    // Firefox can drop messages that precede a close, so the relay's word alone is no end. After any
-    // message, freshet.end tells, as with SSE.
+    // Firefox can drop messages that precede a close. So if none has come, a JSON request checks the
+    // end. Otherwise the subscription ends only with freshet.end, as over SSE.
     const hasOnlyEnd = code === NORMAL_CLOSURE && reason === "the topic has ended" && !hasMessages;
     if (hasOnlyEnd) return end({ kind: (await mayHaveEvents(request)) ? "closed" : "ended" });
     // A client without an Origin, which no browser is, gets a refusal as a status that it cannot see.
@@ -101,6 +101,7 @@ function outcomeOfClosure(code, text, hasMessages) {
   const reason = text.slice(prefix.length) || `the WebSocket was closed with code ${code}`;
   const retry = delay ? Number(delay) : undefined;
   const status = code - HTTP_CLOSURES;
+  // A proxy that restarts may close normally too.
   if (code === NORMAL_CLOSURE) return { kind: "closed" };
   const isRefusal = !hasMessages && [400, 401, 403, 404, 410].includes(status);
   return { kind: isRefusal ? "refused" : "failed", status, reason, retry };
