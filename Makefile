@@ -37,6 +37,7 @@ GOTEST    = go test $(TESTFLAGS)
 
 APIDIFF     := golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 BUN         := bun@1.4.4
+CENTRIFUGO  := github.com/centrifugal/centrifugo/v6@v6.9.1
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 NATS        := github.com/nats-io/natscli/nats@v0.5.1
 NATS_MODULE := github.com/nats-io/nats-server/v2@v2.15.3
@@ -176,14 +177,14 @@ quickrace: $(BIN)/testreport ## run the quick tests under the race detector
 	@CGO_ENABLED=1 $(REPORT) $(GOTEST) -race -run 'OneWriter|Watch|While|During|MadeOnce' ./ringbuf
 
 .PHONY: bench
-bench: build ## run the comparison with nchan, the load suites and the microbenchmarks (ARGS="..." passes flags to the suites)
+bench: build ## run the comparison, the load suites and the microbenchmarks (ARGS="..." passes flags to the suites)
 	$(MAKE) compare ARGS=
 	$(BIN)/freshet bench -suite $(ARGS)
 	$(BIN)/freshet bench -cluster $(ARGS)
 	go test -run '^$$' -bench . -timeout $(TIMEOUT) ./...
 
 .PHONY: compare
-compare: build $(BIN)/servers/.unpacked $(BIN)/bun $(BIN)/freshet-release ## benchmark freshet beside nginx with nchan, Bun and its last release (ARGS="-h" lists the flags)
+compare: build $(BIN)/servers/.unpacked $(BIN)/bun $(BIN)/centrifugo $(BIN)/freshet-release ## benchmark freshet beside nginx with nchan, Centrifugo, Bun and its last release (ARGS="-h" lists the flags)
 	go run ./cmd/freshet/internal/tools/compare $(ARGS)
 
 .PHONY: kickoff
@@ -310,6 +311,11 @@ $(BIN)/apidiff:
 
 $(BIN)/bun: | packages
 	@npm install --prefix $@.npm --no-save --silent --no-audit --no-fund $(BUN) && ln -sf bun.npm/node_modules/.bin/bun $@
+
+# Only "compare" installs it, because of the time that it takes.
+$(BIN)/centrifugo:
+	@echo "building Centrifugo, which takes about five minutes"
+	@GOBIN="$$PWD/$(BIN)" CGO_ENABLED=0 go install -trimpath $(CENTRIFUGO)
 
 # The last release, 0.11.0. A source archive lacks its commit, and then compares without it.
 LAST_RELEASE := 618ebbf6

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// In these scenarios viewers ask for gzip and pulses, as every page with freshet.js does. nchan ignores both.
+// In these scenarios viewers ask for gzip and pulses, as every page with freshet.js does. nchan and Centrifugo ignore both.
 var browserScenarios = []scenario{
-	{name: "browser-fanout", run: browserFanout, peer: nchanName, setup: setup{browser: true}},
-	{name: "browser-post", run: browserPost, peer: nchanName, setup: setup{browser: true}},
-	{name: "browser-batch", run: browserBatch, peer: releaseName, setup: setup{browser: true}},
-	{name: "batch", run: plainBatch, peer: releaseName},
-	{name: "every-fanout", run: everyFanout, peer: releaseName, setup: setup{browser: true}},
-	{name: "every-batch", run: everyBatch, peer: releaseName, setup: setup{browser: true}},
+	{name: "browser-fanout", run: browserFanout, peers: ssePeersAndHTTP3, setup: setup{browser: true}},
+	{name: "browser-post", run: browserPost, peers: ssePeers, setup: setup{browser: true}},
+	{name: "browser-batch", run: browserBatch, peers: onlyRelease, setup: setup{browser: true}},
+	{name: "batch", run: plainBatch, peers: onlyRelease},
+	{name: "every-fanout", run: everyFanout, peers: onlyRelease, setup: setup{browser: true}},
+	{name: "every-batch", run: everyBatch, peers: onlyRelease, setup: setup{browser: true}},
 }
 
 // recordCost records the CPU time and the bytes of the body for each delivery of a phase.
@@ -34,13 +34,19 @@ func (t *trial) recordCost(viewers, load string, phase func() []delivery) {
 // windowEvents is how many events fill the default compress.window. Until then, a viewer gets them uncompressed.
 const windowEvents = 20
 
-// postToBrowsers measures single POSTs at a steady rate.
-func (t *trial) postToBrowsers(connections, topics, perSecond int, load string) {
+// postToBrowsers measures single POSTs at a steady rate, and returns their deliveries.
+func (t *trial) postToBrowsers(connections, topics, perSecond int, load string) []delivery {
 	viewers := connections / topics
 	t.watch(connections, 1, topics)
 	p := t.warmUp(topics, viewers)
 	t.deliver(t.ctx, p, 5000, windowEvents*topics, viewers)
-	t.recordCost("Browsers", load, func() []delivery { return t.deliver(t.ctx, p, perSecond, t.events(perSecond), viewers) })
+	var got []delivery
+	t.recordCost("Browsers", load, func() []delivery {
+		got = t.deliver(t.ctx, p, perSecond, t.events(perSecond), viewers)
+		return got
+	})
+	t.confirm(p, viewers)
+	return got
 }
 
 func browserFanout(t *trial) {
@@ -50,7 +56,8 @@ func browserFanout(t *trial) {
 
 func browserPost(t *trial) {
 	n := t.scaled(2000)
-	t.postToBrowsers(n, n, n, fmt.Sprintf("POST and delivery, %s topics, %[1]s events/s", commas(n)))
+	got := t.postToBrowsers(n, n, n, fmt.Sprintf("POST and delivery, %s topics, %[1]s events/s", commas(n)))
+	t.record(metric{label: "Browsers: p99 latency of those POSTs", unit: "ms"}, p99(got))
 }
 
 func browserBatch(t *trial) { t.batchCost("Browsers") }

@@ -41,7 +41,7 @@ func cdn(t *trial) {
 	viaCache := func(segment time.Duration) string {
 		return fmt.Sprint("http://", cache, topicPath(0), "?segment=", segment)
 	}
-	p := newPublisher(t.ctx, t.server.plain, 1, t.check)
+	p := newPublisher(t.ctx, t.server, 1, t.check)
 
 	var cpu [2]float64
 	for i, viewers := range []int{few, many} {

@@ -49,6 +49,7 @@ func startCluster(start func(i int) (*server, error)) (*server, error) {
 		return nil, err
 	}
 	all.plain, all.public = nodes[0].plain, nodes[clusterSize-1].public
+	all.dialect, all.greets = nodes[0].dialect, nodes[0].greets
 	return all, nil
 }
 
@@ -83,18 +84,23 @@ func freshetCluster(ctx context.Context, s setup, start func(settings ...string)
 	})
 }
 
-// nchanCluster starts one Redis without persistence, and nginx servers that share it.
-func nchanCluster(ctx context.Context, dir string, start func(dir, redis string) (*server, error)) (*server, error) {
+// withRedis enables the lines of a configuration that begin with "#redis ", if there is an address.
+func withRedis(config, address string) string {
+	if address == "" {
+		return config
+	}
+	return strings.NewReplacer("#redis ", "", "{redis}", address).Replace(config)
+}
+
+// redisCluster starts one Redis without persistence, and nodes that share it.
+func redisCluster(ctx context.Context, dir string, start func(dir, redis string) (*server, error)) (*server, error) {
 	address, err := child.FreeAddresses(1)
 	if err != nil {
 		return nil, err
 	}
 	host, port, _ := net.SplitHostPort(address[0])
 	redis, err := startGroup(ctx, exec.Command("redis-server", "--bind", host, "--port", port, "--save", "", "--dir", dir),
-		func(int) bool {
-			c, err := net.Dial("tcp", address[0])
-			return err == nil && c.Close() == nil
-		})
+		func(int) bool { return listens(address[0]) })
 	if err != nil {
 		return nil, err
 	}
@@ -106,14 +112,7 @@ func nchanCluster(ctx context.Context, dir string, start func(dir, redis string)
 		if err := writeCertificate(own, setup{}); err != nil {
 			return nil, err
 		}
-		node, err := start(own, address[0])
-		if err != nil {
-			return nil, err
-		}
-		// Each worker connects to Redis by itself, and each probe reaches a random one.
-		return node, measure.Parallel(10*len(node.pids), 1, func(int) error {
-			return awaitStatus(ctx, http.MethodPost, "http://"+node.plain+"/events/probe")
-		})
+		return start(own, address[0])
 	})
 	if err != nil {
 		redis.stop()

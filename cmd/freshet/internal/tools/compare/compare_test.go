@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// Every scenario runs against the real servers; Bun's if it is on PATH. Their figures are not judged.
+// Every scenario runs against the real servers; Bun and Centrifugo if they are on PATH. Their figures are not judged.
 func TestEveryScenario(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs another program")
@@ -38,13 +38,20 @@ func TestEveryScenario(t *testing.T) {
 		t.Fatal(err)
 	}
 	table, _ := os.ReadFile(filepath.Join(dir, "comparison.md"))
-	if rows := strings.Count(string(table), "\n| "); rows != 111 || strings.Contains(string(table), "NaN") {
-		t.Errorf("want 111 rows of figures, got %d:\n%s", rows, table)
+	if rows := strings.Count(string(table), "\n| "); rows != 117 || strings.Contains(string(table), "NaN") {
+		t.Errorf("want 117 rows of figures, got %d:\n%s", rows, table)
 	}
 }
 
 func TestStreamCheck(t *testing.T) {
 	event := func(n int) string { return "id: 1\ndata: " + eventData(n, time.Now()) + "\n\n" }
+	inJSON := func(numbers ...int) string {
+		var events []string
+		for _, n := range numbers {
+			events = append(events, `{"data":"`+eventData(n, time.Now())+`"}`)
+		}
+		return `data: {"publications":[` + strings.Join(events, ",") + "]}\n\n"
+	}
 	for _, c := range []struct {
 		name, text       string
 		fromState, valid bool
@@ -56,6 +63,10 @@ func TestStreamCheck(t *testing.T) {
 		{"repeated", event(1) + event(1), false, false, 1},
 		{"truncated", event(1)[:100] + "\n\n", false, false, 0},
 		{"two lanes", event(1) + "data: " + string(appendEvent(nil, 5, 1, time.Now())) + "\n\n" + event(2), false, true, 3},
+		{"in a comment", ": " + eventData(1, time.Now()) + "\n\n", false, true, 0},
+		{"JSON in order", "\r\n" + inJSON() + inJSON(1, 2) + inJSON(3), false, true, 3},
+		{"lost within JSON", inJSON(1, 3), false, false, 1},
+		{"repeated within JSON", inJSON(1, 1), false, false, 1},
 		{"from state", event(7) + event(8), true, true, 2},
 	} {
 		a, s := &audience{fromState: c.fromState}, &stream{}
@@ -70,28 +81,45 @@ func TestStreamCheck(t *testing.T) {
 }
 
 func TestTargetOfRate(t *testing.T) {
-	for rate, want := range map[float64]string{84: "| 0.84 | 0.85: missed |", 90: "| 0.90 | 0.85: met |"} {
+	for rate, want := range map[float64]string{
+		84: "ratio 1.19 | at least 0.85 x " + releaseName + ": missed |",
+		90: "ratio 1.11 | at least 0.85 x " + releaseName + ": met |",
+	} {
 		r := newReport(options{contenders: []contender{{name: "freshet"}, {name: releaseName}}})
-		m := metric{label: "rate", peer: releaseName, minRatio: 0.85}
-		r.add("freshet", []sample{{m, rate}})
-		r.add(releaseName, []sample{{m, 100}})
+		s, m := scenario{peers: onlyRelease}, metric{label: "rate", minRatio: 0.85}
+		r.add(s, "freshet", 1, []sample{{m, rate}})
+		r.add(s, releaseName, 1, []sample{{m, 100}})
 		if !strings.Contains(r.markdown(), want) {
 			t.Errorf("no %q in\n%s", want, r.markdown())
 		}
 	}
 }
 
+func TestRatiosPairTheTrialsOfARound(t *testing.T) {
+	r := newReport(options{rounds: 3, contenders: []contender{{name: "freshet"}, {name: centrifugoSSEName}}})
+	for server, values := range map[string]series{"freshet": {1: 1, 2: 10, 3: 20}, centrifugoSSEName: {2: 20, 3: 60}} {
+		for round, value := range values {
+			r.add(scenario{peers: ssePeers}, server, round, []sample{{metric{label: "CPU"}, value}})
+		}
+	}
+	const want = "| 40 (20 to 60) in 2 of 3 trials, ratio 2.67 (2.00 to 3.00) |"
+	if !strings.Contains(r.markdown(), want) {
+		t.Errorf("no %q in\n%s", want, r.markdown())
+	}
+}
+
 func TestReport(t *testing.T) {
 	r := newReport(options{contenders: []contender{{name: "a<b"}, {name: nchanName}, {name: bunName}}})
-	won, lost := metric{label: "won", unit: "us", peer: nchanName, maxRatio: 0.6}, metric{label: "lost", unit: "us", peer: nchanName, maxRatio: 1}
-	for _, v := range []float64{9, 1, 2} {
-		r.add("a<b", []sample{{won, v}, {lost, 1000 * v}, {metric{label: "alone", peer: bunName}, 1}})
-		r.add(nchanName, []sample{{won, 2 * v}, {lost, 500}})
+	won, lost := metric{label: "won", unit: "us", maxRatio: 0.6}, metric{label: "lost", unit: "us", maxRatio: 1}
+	for round, v := range []float64{9, 1, 2} {
+		r.add(scenario{peers: onlyNchan}, "a<b", round, []sample{{won, v}, {lost, 1000 * v}})
+		r.add(scenario{peers: onlyBun}, "a<b", round, []sample{{metric{label: "alone"}, 1}})
+		r.add(scenario{peers: onlyNchan}, nchanName, round, []sample{{won, 2 * v}, {lost, 500}})
 	}
 	for _, want := range []string{
-		"| won | 2 us (1 to 9) | 4 us (2 to 18) |  | 0.50 | 0.6: met |",
-		"| lost | 2,000 us (1,000 to 9,000) | 500 us (500 to 500) |  | 4.00 | 1: missed |",
-		"| alone | 1 (1 to 1) |  | failed |  |  |",
+		"| won | 2 us (1 to 9) | 4 us (2 to 18), ratio 2.00 (2.00 to 2.00) |  | at most 0.6 x nchan: met |",
+		"| lost | 2,000 us (1,000 to 9,000) | 500 us (500 to 500), ratio 0.25 (0.06 to 0.50) |  | at most 1 x nchan: missed |",
+		"| alone | 1 (1 to 1) |  | failed |  |",
 	} {
 		if !strings.Contains(r.markdown(), want) {
 			t.Errorf("no row %q in\n%s", want, r.markdown())

@@ -7,9 +7,9 @@ import "fmt"
 // historyScenarios compare a single relay that has history.dir with the last release. The directory
 // is under $TMPDIR.
 var historyScenarios = []scenario{
-	{name: "history-post", run: historyPost, peer: releaseName, setup: setup{history: true}},
-	{name: "history-keyed", run: historyKeyed, peer: releaseName, setup: setup{history: true, settings: keyedRetention}},
-	{name: "history-topics", run: historyTopics, peer: releaseName, setup: setup{history: true}},
+	{name: "history-post", run: historyPost, peers: onlyRelease, setup: setup{history: true}},
+	{name: "history-keyed", run: historyKeyed, peers: onlyRelease, setup: setup{history: true, settings: keyedRetention}},
+	{name: "history-topics", run: historyTopics, peers: onlyRelease, setup: setup{history: true}},
 }
 
 func historyPost(t *trial) {

@@ -1,9 +1,9 @@
 //go:build linux
 
-// Command compare benchmarks freshet beside nginx with nchan, and Bun. "make compare" runs it.
+// Command compare benchmarks freshet beside nginx with nchan, Centrifugo and Bun. "make compare" runs it.
 //
 // Every scenario gets a fresh server, and the servers alternate within each round, so that drift
-// of the machine affects all alike. One client serves for all: viewers use TLS 1.3 with HTTP/2 or
+// of the machine affects all alike. One client serves for all: viewers use TLS 1.3 with HTTP/2, HTTP/3 or
 // WebSocket, and the publisher sends a plain HTTP/1.1 POST for each event or, for sustained rates,
 // each batch. A trial counts only if every viewer received every event once and in order.
 //
@@ -75,6 +75,8 @@ func parseOptions(args []string) (o options, err error) {
 	module := flags.String("nchan", findNchan(), `nchan's module, for the nginx on PATH; "" leaves nchan out`)
 	installedBun, _ := exec.LookPath("bun")
 	bunBinary := flags.String("bun", installedBun, `Bun's binary; "" leaves Bun out`)
+	installedCentrifugo, _ := exec.LookPath("centrifugo")
+	centrifugoBinary := flags.String("centrifugo", installedCentrifugo, `Centrifugo's binary; "" leaves Centrifugo out`)
 	builtRelease, _ := exec.LookPath("freshet-release")
 	releaseBinary := flags.String("release", builtRelease, `the binary of freshet's last release; "" leaves it out`)
 	rows := flags.String("rows", strings.Join(names, ","), "scenarios to run")
@@ -107,11 +109,30 @@ func parseOptions(args []string) (o options, err error) {
 		}
 		o.contenders = append(o.contenders, c)
 	}
+	if *releaseBinary != "" {
+		if _, err := exec.LookPath(*releaseBinary); err != nil {
+			return o, fmt.Errorf(`-release: %w; "make compare" builds it`, err)
+		}
+		o.contenders = append(o.contenders, lastRelease(*releaseBinary))
+	}
+	o.contenders = append(o.contenders, freshetOverHTTP3(o.contenders[0]))
 	if *module != "" {
 		if _, err := os.Stat(*module); err != nil {
 			return o, fmt.Errorf(`-nchan: %w; "make compare" unpacks it`, err)
 		}
 		o.contenders = append(o.contenders, nchan(*module))
+	}
+	if *centrifugoBinary != "" {
+		binary, err := exec.LookPath(*centrifugoBinary)
+		if err == nil {
+			binary, err = filepath.Abs(binary)
+		}
+		if err != nil {
+			return o, fmt.Errorf(`-centrifugo: %w; "make compare" installs it`, err)
+		}
+		o.contenders = append(o.contenders,
+			centrifugo(centrifugoSSEName, binary, overHTTP2),
+			centrifugo(centrifugoWebSocketName, binary, overWebSocket))
 	}
 	if *bunBinary != "" {
 		if _, err := exec.LookPath(*bunBinary); err != nil {
@@ -119,14 +140,13 @@ func parseOptions(args []string) (o options, err error) {
 		}
 		o.contenders = append(o.contenders, bun(*bunBinary))
 	}
-	if *releaseBinary != "" {
-		if _, err := exec.LookPath(*releaseBinary); err != nil {
-			return o, fmt.Errorf(`-release: %w; "make compare" builds it`, err)
-		}
-		o.contenders = append(o.contenders, lastRelease(*releaseBinary))
-	}
+	o.contenders = slices.DeleteFunc(o.contenders, func(c contender) bool {
+		return !slices.ContainsFunc(o.scenarios, func(s scenario) bool { return s.includes(c.name) })
+	})
 	return o, nil
 }
+
+var inFileName = strings.NewReplacer(" ", "-", "/", "")
 
 // measureAll runs every trial. A failed one is noted in the report and does not stop the others.
 func measureAll(ctx context.Context, o options) (*report, error) {
@@ -135,10 +155,10 @@ func measureAll(ctx context.Context, o options) (*report, error) {
 	for round := 1; round <= o.rounds; round++ {
 		for _, s := range o.scenarios {
 			for _, c := range order {
-				if isPeer(c.name) && c.name != s.peer {
+				if !s.includes(c.name) {
 					continue
 				}
-				name := fmt.Sprintf("%s-%s-%d", s.name, c.name, round)
+				name := fmt.Sprintf("%s-%s-%d", s.name, inFileName.Replace(c.name), round)
 				began := time.Now()
 				samples, err := runTrial(ctx, o, name, s, c)
 				if ctx.Err() != nil {
@@ -149,7 +169,7 @@ func measureAll(ctx context.Context, o options) (*report, error) {
 					r.failures = append(r.failures, fmt.Errorf("%s: %w", name, err))
 					continue
 				}
-				r.add(c.name, samples)
+				r.add(s, c.name, round, samples)
 			}
 		}
 		slices.Reverse(order)

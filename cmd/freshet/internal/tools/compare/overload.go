@@ -13,8 +13,8 @@ import (
 
 // In these scenarios the server has one thread, so that it is the limit and not the crowd.
 var overloadScenarios = []scenario{
-	{name: "phones", run: slowPhones, peer: nchanName, setup: setup{oneThread: true}},
-	{name: "retries", run: retries, peer: nchanName, setup: setup{oneThread: true, rsa: true}},
+	{name: "phones", run: slowPhones, peers: onlyNchan, setup: setup{oneThread: true}},
+	{name: "retries", run: retries, peers: onlyNchan, setup: setup{oneThread: true, rsa: true}},
 }
 
 // A rush is a crowd that arrives by the clock, gives up and retries with backoff.

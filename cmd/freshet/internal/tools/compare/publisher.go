@@ -35,30 +35,28 @@ func appendEvent(b []byte, lane, number int, due time.Time) []byte {
 
 func eventData(number int, due time.Time) string { return string(appendEvent(nil, 0, number, due)) }
 
-func topicPath(topic int) string { return fmt.Sprint("/events/t/", topic) }
-
 // A publisher posts to its topics round-robin, over up to 16 keep-alive connections. It does not
 // wait for responses, so a server that stalls is charged the latency of every event held up.
 type publisher struct {
 	topics int
 	queues []chan string // of requests; a topic always uses the same one
-	host   string
+	server *server
 	sent   int
 }
 
-func newPublisher(ctx context.Context, address string, topics int, fail func(error)) *publisher {
-	p := &publisher{topics: topics, host: address}
+func newPublisher(ctx context.Context, s *server, topics int, fail func(error)) *publisher {
+	p := &publisher{topics: topics, server: s}
 	for range min(topics, 16) {
 		queue := make(chan string, 4096)
 		p.queues = append(p.queues, queue)
-		go func() { fail(postAll(ctx, address, queue)) }()
+		go func() { fail(postAll(ctx, s.plain, queue)) }()
 	}
 	return p
 }
 
 func (p *publisher) publishNext(ctx context.Context) error {
 	topic := p.sent % p.topics
-	request := postRequest(p.host, topicPath(topic), "text/plain", eventData(p.sent/p.topics+1, time.Now()))
+	request := p.server.dialect.eventRequest(p.server.plain, topicName(topic), eventData(p.sent/p.topics+1, time.Now()))
 	select {
 	case p.queues[topic%len(p.queues)] <- request:
 		p.sent++

@@ -19,10 +19,10 @@ import (
 
 // In these scenarios all viewers ask for pulses.
 var pulseScenarios = []scenario{
-	{name: "pulse-busy", run: pulseBusy, peer: releaseName},
+	{name: "pulse-busy", run: pulseBusy, peers: onlyRelease},
 	{name: "pulse-idle", run: pulseIdle},
-	{name: "pulse-latency", run: pulseLatency, peer: releaseName},
-	{name: "pulse-gzip", run: pulseGzip, peer: releaseName},
+	{name: "pulse-latency", run: pulseLatency, peers: onlyRelease},
+	{name: "pulse-gzip", run: pulseGzip, peers: onlyRelease},
 	{name: "pulse-cdn", run: pulseCDN, setup: cdnSetup},
 }
 
@@ -170,7 +170,7 @@ func pulseCDN(t *trial) {
 	if t.check(err); err != nil {
 		return
 	}
-	p := newPublisher(t.ctx, t.server.plain, 1, t.check)
+	p := newPublisher(t.ctx, t.server, 1, t.check)
 	_, requests := t.keepArriving(p, fmt.Sprint("http://", cache, topicPath(0), withPulses, "&segment=", cdnSegment), viewers)
 	label := fmt.Sprintf("With pulses, behind Varnish: relay requests per segment while %s viewers arrive", commas(viewers))
 	t.record(metric{label: label, maxValue: 3, detail: true}, requests)

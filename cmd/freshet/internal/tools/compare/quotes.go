@@ -13,8 +13,8 @@ var compressedSockets = []string{"compress.websocket=true"}
 // These scenarios measure WebSockets with permessage-deflate.
 var quoteScenarios = []scenario{
 	{name: "ws-quotes", run: quotesByTransport, setup: setup{settings: compressedSockets}},
-	{name: "ws-shared", run: quotesBesideBun, peer: bunName, setup: setup{settings: compressedSockets, compressor: "shared"}},
-	{name: "ws-dedicated", run: quotesBesideBun, peer: bunName, setup: setup{settings: compressedSockets, compressor: "dedicated"}},
+	{name: "ws-shared", run: quotesBesideBun, peers: onlyBun, setup: setup{settings: compressedSockets, compressor: "shared"}},
+	{name: "ws-dedicated", run: quotesBesideBun, peers: onlyBun, setup: setup{settings: compressedSockets, compressor: "dedicated"}},
 	{name: "ws-watchlists", run: watchlists, setup: setup{settings: compressedSockets}},
 	{name: "ws-personal", run: personalTopics, setup: setup{settings: compressedSockets}},
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"html"
+	"maps"
 	"math"
 	"runtime"
 	"slices"
@@ -17,11 +18,10 @@ import (
 	"freshet/cmd/freshet/internal/measure"
 )
 
-// A metric is a row of the report. Lower is better, except for rates.
+// A metric is what a row of the report measures. Lower is better, except for rates.
 type metric struct {
 	label, unit string
-	peer        string  // see scenario
-	maxRatio    float64 // target relative to the peer; 0: none
+	maxRatio    float64 // target relative to the scenario's first peer; 0: none
 	minRatio    float64 // the same for a rate
 	maxValue    float64 // absolute target; 0: none
 	detail      bool    // explains another row, and gets neither a ratio nor bars
@@ -32,11 +32,22 @@ type sample struct {
 	value float64
 }
 
+// A series is one server's values of a metric, by round. It lacks the rounds whose trial failed.
+type series map[int]float64
+
+func (s series) quantile(q float64) float64 { return quantile(slices.Collect(maps.Values(s)), q) }
+
+type row struct {
+	metric
+	scenario scenario
+	values   map[string]series // by server
+}
+
 type report struct {
 	caption  string
+	rounds   int
 	servers  []string // freshet's binaries, then the peers
-	metrics  []metric
-	values   map[metric]map[string][]float64 // by server, one per round
+	rows     []row
 	failures []error
 }
 
@@ -44,7 +55,7 @@ func newReport(o options) *report {
 	var system unix.Utsname
 	_ = unix.Uname(&system)
 	kernel, _, _ := strings.Cut(unix.ByteSliceToString(system.Release[:]), "-")
-	r := &report{values: map[metric]map[string][]float64{}}
+	r := &report{rounds: o.rounds}
 	r.caption = fmt.Sprintf("Median and range, n = %d; lower is better, except for rates. %d cores of %s, Linux %s.",
 		o.rounds, runtime.GOMAXPROCS(0), cmp.Or(measure.ProcField("cpuinfo", "model name"), runtime.GOARCH), kernel)
 	for _, c := range o.contenders {
@@ -53,106 +64,132 @@ func newReport(o options) *report {
 	return r
 }
 
-func (r *report) add(server string, samples []sample) {
+func (r *report) add(from scenario, server string, round int, samples []sample) {
 	for _, s := range samples {
-		if r.values[s.metric] == nil {
-			r.values[s.metric] = map[string][]float64{}
-			r.metrics = append(r.metrics, s.metric)
+		i := slices.IndexFunc(r.rows, func(known row) bool { return known.metric == s.metric && known.scenario.name == from.name })
+		if i < 0 {
+			i = len(r.rows)
+			r.rows = append(r.rows, row{metric: s.metric, scenario: from, values: map[string]series{}})
 		}
-		r.values[s.metric][server] = append(r.values[s.metric][server], s.value)
+		values := r.rows[i].values
+		if values[server] == nil {
+			values[server] = series{}
+		}
+		values[server][round] = s.value
 	}
 }
 
 func (r *report) markdown() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "| | %s | Ratio | Target |\n|%s\n", strings.Join(r.servers, " | "), strings.Repeat("---|", len(r.servers)+3))
-	for _, m := range r.metrics {
-		cells := []string{m.label}
+	fmt.Fprintf(&b, "| | %s | Target |\n|%s\n", strings.Join(r.servers, " | "), strings.Repeat("---|", len(r.servers)+2))
+	for _, row := range r.rows {
+		cells := []string{row.label}
 		for _, server := range r.servers {
-			cell := ""
-			if slices.Contains(r.serversOf(m), server) {
-				cell = summary(r.values[m][server], m.unit)
-			}
-			cells = append(cells, cell)
+			cells = append(cells, r.cell(row, server))
 		}
-		ratio, target := r.judge(m)
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(cells, " | "), ratio, target)
+		fmt.Fprintf(&b, "| %s | %s |\n", strings.Join(cells, " | "), r.judge(row))
 	}
 	fmt.Fprintf(&b, "\n%s\n", r.caption)
+	fmt.Fprintf(&b, "A ratio is a median divided by that of %s. Its range is that of the single rounds' ratios.\n", r.servers[0])
 	for _, err := range r.failures {
 		fmt.Fprintf(&b, "\nFailed and not counted: %v\n", err)
 	}
 	return b.String()
 }
 
-// serversOf returns the servers that run a metric's scenario. Its ratio is of the first to the last.
-func (r *report) serversOf(m metric) []string {
-	return slices.DeleteFunc(slices.Clone(r.servers), func(name string) bool { return isPeer(name) && name != m.peer })
-}
-
-func isPeer(server string) bool {
-	return server == nchanName || server == bunName || server == releaseName
-}
-
-// judge returns the cells with the ratio of medians and the target. Either may be empty.
-func (r *report) judge(m metric) (ratio, target string) {
-	verdict := func(met bool, limit float64) string {
-		if met {
-			return fmt.Sprintf("%g: met", limit)
+// cell returns a server's figure, and its ratio to the first server's.
+func (r *report) cell(row row, server string) string {
+	if !row.scenario.includes(server) {
+		return ""
+	}
+	text := r.summary(row.values[server], row.unit)
+	if row.detail || server == r.servers[0] {
+		return text
+	}
+	// Only rounds that both servers completed are compared.
+	ours, theirs, ratios := series{}, series{}, series{}
+	for round, value := range row.values[server] {
+		base := row.values[r.servers[0]][round]
+		if base > 0 {
+			ours[round], theirs[round] = base, value
+			ratios[round] = value / base
 		}
-		return fmt.Sprintf("%g: missed", limit)
 	}
-	servers := r.serversOf(m)
-	reference := servers[len(servers)-1]
-	ours, theirs := quantile(r.values[m][r.servers[0]], 0.5), quantile(r.values[m][reference], 0.5)
-	if m.maxValue > 0 {
-		target = verdict(ours <= m.maxValue, m.maxValue)
+	if len(ratios) == 0 {
+		return text
 	}
-	if m.detail || len(servers) == 1 || math.IsNaN(ours/theirs) {
-		return "", target
+	text += fmt.Sprintf(", ratio %.2f", theirs.quantile(0.5)/ours.quantile(0.5))
+	if len(ratios) > 1 {
+		text += fmt.Sprintf(" (%.2f to %.2f)", ratios.quantile(0), ratios.quantile(1))
 	}
-	if m.maxRatio > 0 && reference == m.peer {
-		target = verdict(ours/theirs <= m.maxRatio, m.maxRatio)
+	return text
+}
+
+// judge says whether the first server met a row's target. It returns "" if there is none, or no figure to judge.
+func (r *report) judge(row row) string {
+	verdict := func(met bool) string {
+		if met {
+			return "met"
+		}
+		return "missed"
 	}
-	if m.minRatio > 0 && reference == m.peer {
-		target = verdict(ours/theirs >= m.minRatio, m.minRatio)
+	ours := row.values[r.servers[0]].quantile(0.5)
+	if row.maxValue > 0 {
+		return fmt.Sprintf("at most %g: %s", row.maxValue, verdict(ours <= row.maxValue))
 	}
-	return fmt.Sprintf("%.2f", ours/theirs), target
+	if len(row.scenario.peers) == 0 {
+		return ""
+	}
+	peer := row.scenario.peers[0]
+	ratio := ours / row.values[peer].quantile(0.5)
+	switch {
+	case math.IsNaN(ratio):
+		return ""
+	case row.maxRatio > 0:
+		return fmt.Sprintf("at most %g x %s: %s", row.maxRatio, peer, verdict(ratio <= row.maxRatio))
+	case row.minRatio > 0:
+		return fmt.Sprintf("at least %g x %s: %s", row.minRatio, peer, verdict(ratio >= row.minRatio))
+	}
+	return ""
 }
 
 // chart draws an SVG with a bar for each median and a line for its range. Each metric has its own
-// scale, starting at zero.
+// scale, starting at zero. The manual shows this chart, so the last release is only in the table.
 func (r *report) chart() string {
-	const width, margin, barLeft, barWidth, line = 820, 16, 80, 480, 18
+	const width, margin, barLeft, barWidth, line = 890, 16, 160, 480, 18
 	var b strings.Builder
+	drawn := slices.DeleteFunc(slices.Clone(r.servers), func(server string) bool { return server == releaseName })
 	y := margin
 	text := func(x float64, weight, s string) {
 		fmt.Fprintf(&b, `<text x="%.0f" y="%d" font-weight="%s">%s</text>`+"\n", x, y+11, weight, html.EscapeString(s))
 	}
-	for _, m := range r.metrics {
-		if m.detail {
+	for _, row := range r.rows {
+		if row.detail {
 			continue
 		}
-		text(margin, "bold", m.label)
+		text(margin, "bold", row.label)
 		y += line
+		servers := slices.DeleteFunc(slices.Clone(drawn), func(server string) bool { return !row.scenario.includes(server) })
 		highest := math.SmallestNonzeroFloat64
-		for _, values := range r.values[m] {
-			highest = max(highest, slices.Max(values))
+		for _, server := range servers {
+			for _, value := range row.values[server] {
+				highest = max(highest, value)
+			}
 		}
-		for _, server := range r.serversOf(m) {
-			values, color := r.values[m][server], "#2f81d6"
-			if isPeer(server) {
+		for _, server := range servers {
+			values, color := row.values[server], "#2f81d6"
+			if isOtherProduct(server) {
 				color = "#b4bcc6"
 			}
 			text(margin, "normal", server)
 			end := float64(barLeft)
 			if len(values) > 0 {
-				length := func(q float64) float64 { return quantile(values, q) / highest * barWidth }
+				length := func(q float64) float64 { return values.quantile(q) / highest * barWidth }
 				end += length(1)
 				fmt.Fprintf(&b, `<rect x="%d" y="%d" width="%.1f" height="14" fill="%s"/>`+"\n", barLeft, y, length(0.5), color)
 				fmt.Fprintf(&b, `<path d="M%.1f %dH%.1f" stroke="#1f2328"/>`+"\n", barLeft+length(0), y+7, end)
 			}
-			text(end+8, "normal", summary(values, m.unit))
+			text(end+8, "normal", r.summary(values, row.unit))
 			y += line
 		}
 		y += line / 2
@@ -163,19 +200,22 @@ func (r *report) chart() string {
 <title>Benchmark of %s</title>
 <rect width="100%%" height="100%%" fill="#fff"/>
 %s</svg>
-`, width, y+line+margin, html.EscapeString(strings.Join(r.servers, " and ")), b.String())
+`, width, y+line+margin, html.EscapeString(strings.Join(drawn, ", ")), b.String())
 }
 
-// summary formats the median and the range.
-func summary(values []float64, unit string) string {
+// summary formats the median and the range, and says if trials are missing from them.
+func (r *report) summary(values series, unit string) string {
 	if len(values) == 0 {
 		return "failed"
 	}
-	median := strings.TrimSpace(figure(quantile(values, 0.5)) + " " + unit)
-	if len(values) == 1 {
-		return median
+	text := strings.TrimSpace(figure(values.quantile(0.5)) + " " + unit)
+	if len(values) > 1 {
+		text += fmt.Sprintf(" (%s to %s)", figure(values.quantile(0)), figure(values.quantile(1)))
 	}
-	return fmt.Sprintf("%s (%s to %s)", median, figure(slices.Min(values)), figure(slices.Max(values)))
+	if len(values) < r.rounds {
+		text += fmt.Sprintf(" in %d of %d trials", len(values), r.rounds)
+	}
+	return text
 }
 
 // quantile interpolates between the nearest ranks. It returns NaN for no values.

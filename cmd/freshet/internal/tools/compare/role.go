@@ -66,6 +66,7 @@ func runCrowd(ctx context.Context) error {
 
 type crowdJob struct {
 	Address, Path string
+	Transport     transport
 	Viewers       int
 }
 
@@ -77,7 +78,7 @@ type crowdResult struct {
 // arrive dials all viewers at once, and waits until each has the state. Like EventSource, they retry.
 func arrive(ctx context.Context, job crowdJob) (crowdResult, error) {
 	const attempts = 20
-	a := &audience{address: job.Address, fromState: true}
+	a := &audience{address: job.Address, transport: job.Transport, fromState: true}
 	var retries atomic.Int64
 	var prepared sync.WaitGroup
 	prepared.Add(job.Viewers)
@@ -91,7 +92,7 @@ func arrive(ctx context.Context, job crowdJob) (crowdResult, error) {
 			awaitStart()
 		})
 		for range attempts {
-			if _, err = a.connectAfter(ctx, job.Path, together); err == nil {
+			if _, err = a.join(ctx, job.Path, together); err == nil {
 				break
 			}
 			retries.Add(1)

@@ -14,40 +14,62 @@ import (
 )
 
 type scenario struct {
-	name string
-	run  func(*trial)
-	peer string // the contender that runs it beside freshet; empty: none
+	name  string
+	run   func(*trial)
+	peers []string // run it beside freshet and its last release; targets refer to the first
 	setup
+}
+
+// includes reports whether a contender runs the scenario. Each build of freshet runs them all.
+func (s scenario) includes(contender string) bool {
+	isBuild := !isOtherProduct(contender) && contender != http3Name
+	return isBuild || slices.Contains(s.peers, contender)
+}
+
+func isOtherProduct(contender string) bool {
+	return slices.Contains([]string{nchanName, bunName, centrifugoSSEName, centrifugoWebSocketName}, contender)
 }
 
 // A setup is how servers and viewers are arranged.
 type setup struct {
 	cluster   bool
 	roundTrip time.Duration // between relays
-	webSocket bool          // else HTTP/2
-	browser   bool          // viewers ask for gzip and pulses
-	feed      bool          // the relays read a feedOrigin
-	history   bool          // a single freshet has a history.dir
-	oneThread bool          // and not one for each core
-	rsa       bool          // the key is RSA-4096
-	settings  []string      // of freshet
+	transport transport
+	browser   bool     // viewers ask for gzip and pulses
+	feed      bool     // the relays read a feedOrigin
+	history   bool     // a single freshet has a history.dir
+	oneThread bool     // and not one for each core
+	rsa       bool     // the key is RSA-4096
+	settings  []string // of freshet
 
 	compressor string // of Bun's WebSockets: "shared" or "dedicated"; "" = none
 }
 
+// Each figure of Centrifugo over SSE has one over WebSocket beside it: in a ws-* scenario, or in the same row.
+var (
+	ssePeers         = []string{nchanName, centrifugoSSEName}
+	ssePeersAndHTTP3 = []string{nchanName, centrifugoSSEName, http3Name}
+	webSocketPeers   = []string{bunName, centrifugoWebSocketName}
+	mixedPeers       = []string{nchanName, centrifugoSSEName, centrifugoWebSocketName}
+	onlyNchan        = []string{nchanName}
+	onlyBun          = []string{bunName}
+	onlyRelease      = []string{releaseName}
+)
+
 var scenarios = append([]scenario{
-	{name: "fanout", run: fanout, peer: nchanName},
-	{name: "wide", run: wide, peer: nchanName},
-	{name: "streams", run: streams, peer: nchanName},
-	{name: "post", run: post, peer: nchanName},
-	{name: "cluster", run: cluster, peer: nchanName, setup: setup{cluster: true}},
-	{name: "open", run: open, peer: nchanName},
-	{name: "arrival", run: arrival, peer: nchanName},
-	{name: "kickoff", run: kickoff, peer: nchanName},
-	{name: "snapshot", run: snapshot, peer: releaseName, setup: snapshotSetup},
+	{name: "fanout", run: fanout, peers: ssePeers},
+	{name: "wide", run: wide, peers: ssePeersAndHTTP3},
+	{name: "streams", run: streams, peers: onlyNchan},
+	{name: "post", run: post, peers: ssePeers},
+	{name: "cluster", run: cluster, peers: mixedPeers, setup: setup{cluster: true}},
+	{name: "open", run: open, peers: onlyNchan},
+	{name: "arrival", run: arrival, peers: mixedPeers},
+	{name: "kickoff", run: kickoff, peers: mixedPeers},
+	{name: "snapshot", run: snapshot, peers: onlyRelease, setup: snapshotSetup},
 	{name: "cdn", run: cdn, setup: cdnSetup},
-	{name: "ws-fanout", run: websocketFanout, peer: bunName, setup: setup{webSocket: true}},
-	{name: "ws-post", run: websocketPost, peer: bunName, setup: setup{webSocket: true}},
+	{name: "ws-fanout", run: websocketFanout, peers: webSocketPeers, setup: setup{transport: overWebSocket}},
+	{name: "ws-wide", run: websocketWide, peers: webSocketPeers, setup: setup{transport: overWebSocket}},
+	{name: "ws-post", run: websocketPost, peers: webSocketPeers, setup: setup{transport: overWebSocket}},
 }, slices.Concat(quoteScenarios, overloadScenarios, browserScenarios, rateScenarios(), feedScenarios(), historyScenarios, pulseScenarios)...)
 
 // deliveryCost measures a steady load. It returns the CPU time per delivery, and the deliveries.
@@ -57,6 +79,7 @@ func (t *trial) deliveryCost(connections, streams, topics, perSecond int) (float
 	p := t.warmUp(topics, viewers)
 	var got []delivery
 	cpu := t.measure(func() { got = t.deliver(t.ctx, p, perSecond, t.events(perSecond), viewers) })
+	t.confirm(p, viewers)
 	return cpu / float64(len(got)), got
 }
 
@@ -74,14 +97,17 @@ func fanout(t *trial) {
 	t.record(metric{label: "That delivery relative to the baseline", unit: "x", detail: true}, cpu/write)
 }
 
-func wide(t *trial) {
+func wide(t *trial) { t.wideAudience("", 0.55) }
+
+// wideAudience measures many viewers of one topic. Its labels begin with prefix.
+func (t *trial) wideAudience(prefix string, maxCPURatio float64) {
 	n := t.scaled(10_000)
 	cpu, got := t.deliveryCost(n, 1, 1, 1)
-	t.record(metric{label: "CPU per delivery: " + commas(n) + " connections, 1 event/s", unit: "us", maxRatio: 0.55}, cpu)
-	t.record(metric{label: "Time until the last of " + commas(n) + " viewers has an event", unit: "ms"}, lastViewer(got))
+	t.record(metric{label: prefix + "CPU per delivery: " + commas(n) + " connections, 1 event/s", unit: "us", maxRatio: maxCPURatio}, cpu)
+	t.record(metric{label: prefix + "Time until the last of " + commas(n) + " viewers has an event", unit: "ms"}, lastViewer(got))
 	memory, err := t.server.residentMiB()
 	t.check(err)
-	t.record(metric{label: "Resident memory with " + commas(n) + " connections", unit: "MiB"}, memory)
+	t.record(metric{label: prefix + "Resident memory with " + commas(n) + " connections", unit: "MiB"}, memory)
 }
 
 func streams(t *trial) {
@@ -92,9 +118,10 @@ func streams(t *trial) {
 
 func post(t *trial) {
 	n := t.scaled(2000)
-	cpu, _ := t.deliveryCost(n, 1, n, n)
+	cpu, got := t.deliveryCost(n, 1, n, n)
 	label := fmt.Sprintf("CPU per POST and delivery: %s topics, %[1]s events/s", commas(n))
 	t.record(metric{label: label, unit: "us", maxRatio: 0.9}, cpu)
+	t.record(metric{label: "p99 latency of those POSTs", unit: "ms"}, p99(got))
 }
 
 // open adds streams to established connections, one request at a time on each.
@@ -135,7 +162,7 @@ func kickoff(t *trial) {
 	const perSecond = 10
 	watchers, crowd := t.scaled(1000), t.scaled(15_000)
 	state := make(chan string, 1)
-	state <- postRequest(t.server.plain, "/events/match?key=score", "text/plain", eventData(1, time.Now()))
+	state <- t.server.dialect.stateRequest(t.server.plain, "match", eventData(1, time.Now()))
 	close(state)
 	t.check(postAll(t.ctx, t.server.plain, state))
 	t.watch(watchers, 1, 1)
@@ -149,13 +176,14 @@ func kickoff(t *trial) {
 		deliveries := make(chan []delivery)
 		go func() { deliveries <- t.deliver(arriving, p, perSecond, math.MaxInt, watchers) }()
 		job := crowdJob{
-			Address: t.server.public, Path: fmt.Sprintf(t.server.statePath, "match"),
-			Viewers: crowd,
+			Address: t.server.public, Path: t.server.dialect.statePath("match"),
+			Transport: t.audience.transport, Viewers: crowd,
 		}
 		t.check(callCrowd(t.ctx, job, &arrived))
 		done()
 		busy = p99(<-deliveries)
 	})
+	t.confirm(p, watchers)
 	label := fmt.Sprintf("Surge: p99 latency of %s viewers while %s arrive", commas(watchers), commas(crowd))
 	t.record(metric{label: label, unit: "ms"}, busy)
 	t.record(metric{label: "Surge: their p99 latency beforehand", unit: "ms"}, quiet)

@@ -8,6 +8,8 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,8 +28,9 @@ import (
 
 // A contender is a program under test. start gets a scratch directory that holds tls.pem.
 type contender struct {
-	name  string
-	start func(ctx context.Context, dir string, s setup) (*server, error)
+	name      string
+	transport transport // of its viewers; zero: the scenario's
+	start     func(ctx context.Context, dir string, s setup) (*server, error)
 }
 
 // A server is a running contender.
@@ -35,7 +38,8 @@ type server struct {
 	public, plain string   // HOST:PORT
 	plains        []string // of a cluster's nodes
 	adminURLs     []string // of freshet's relays
-	statePath     string   // format of the path that subscribes to a topic from its state
+	dialect       dialect
+	greets        bool // a WebSocket is subscribed only once it has a first message
 	pids          []int
 	stops         []func()
 }
@@ -85,7 +89,7 @@ func startChild(cmd *exec.Cmd) (*server, error) {
 	return &server{
 		public:    strings.TrimPrefix(p.URL("public"), "https://"),
 		plain:     strings.TrimPrefix(p.URL("plain"), "http://"),
-		adminURLs: strings.Fields(p.URL("admin")), statePath: "/events/%s?from=state",
+		adminURLs: strings.Fields(p.URL("admin")), dialect: freshetDialect{},
 		pids: []int{p.PID()}, stops: []func(){func() { _ = p.Kill() }},
 	}, nil
 }
@@ -114,6 +118,11 @@ func startGroup(ctx context.Context, cmd *exec.Cmd, ready func(pid int) bool) (*
 	}
 	s.pids = append(childrenOf(pid), pid)
 	return s, nil
+}
+
+func listens(address string) bool {
+	c, err := net.Dial("tcp", address)
+	return err == nil && c.Close() == nil
 }
 
 const nchanName = "nchan"
@@ -149,13 +158,21 @@ func nchan(module string) contender {
 			}
 			forked := func(master int) bool { return len(childrenOf(master)) >= workers } // it listens before it forks
 			node, err := startGroup(ctx, exec.Command("nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr"), forked)
-			if err == nil {
-				node.public, node.plain, node.statePath = public, plain, "/state?topic=%s"
+			if err != nil {
+				return nil, err
 			}
-			return node, err
+			node.public, node.plain = public, plain
+			node.dialect = nchanDialect{}
+			if redis == "" {
+				return node, nil
+			}
+			// Each worker connects to Redis by itself, and each probe reaches a random one.
+			return node, measure.Parallel(10*len(node.pids), 1, func(int) error {
+				return awaitStatus(ctx, http.MethodPost, "http://"+node.plain+"/events/probe")
+			})
 		}
 		if s.cluster {
-			return nchanCluster(ctx, dir, start)
+			return redisCluster(ctx, dir, start)
 		}
 		return start(dir, "")
 	}}
@@ -178,14 +195,10 @@ func writeNginxConfig(dir string, workers int, public, plain, redis string) erro
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {
 		return err
 	}
-	withRedis := "#redis " // these lines stay comments
-	if redis != "" {
-		withRedis = ""
-	}
-	config := strings.NewReplacer("{public}", public, "{plain}", plain, "#redis ", withRedis, "{redis}", redis,
+	config := strings.NewReplacer("{public}", public, "{plain}", plain,
 		"{workers}", fmt.Sprint(workers), "{files}", fmt.Sprint(files.Max),
 		"{connections}", fmt.Sprint(min(files.Max, 20_000)), // preallocated, so not generous
-	).Replace(nginxConfig)
+	).Replace(withRedis(nginxConfig, redis))
 	return os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(config), 0o600)
 }
 

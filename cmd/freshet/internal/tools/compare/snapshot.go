@@ -109,7 +109,7 @@ func (t *trial) join(encoding string, text io.Writer) (size int, err error) {
 		return 0, err
 	}
 	defer conn.Close()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+t.server.public+fmt.Sprintf(t.server.statePath, "quotes"), nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+t.server.public+t.server.dialect.statePath("quotes"), nil)
 	if err != nil {
 		return 0, err
 	}

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -59,7 +60,13 @@ func runTrial(ctx context.Context, o options, name string, s scenario, c contend
 		return nil, err
 	}
 	defer t.server.stop()
-	t.audience = &audience{address: t.server.public, browser: s.browser, fail: t.check}
+	t.audience = &audience{
+		address:   t.server.public,
+		transport: cmp.Or(c.transport, s.transport),
+		greeted:   t.server.greets,
+		browser:   s.browser,
+		fail:      t.check,
+	}
 	s.run(t)
 	return t.samples, context.Cause(t.ctx)
 }
@@ -71,7 +78,6 @@ func (t *trial) check(err error) {
 }
 
 func (t *trial) record(m metric, value float64) {
-	m.peer = t.scenario.peer
 	t.samples = append(t.samples, sample{m, value})
 }
 
@@ -82,18 +88,16 @@ func (t *trial) events(perSecond int) int {
 	return max(1, int(t.duration.Seconds()*float64(perSecond)))
 }
 
-// watch opens viewers. Connection i subscribes to topic i modulo topics.
+// watch opens viewers. Connection i subscribes to topic i modulo topics. Several streams need HTTP/2.
 func (t *trial) watch(connections, streams, topics int) {
 	t.check(measure.Parallel(connections, 32, func(i int) error {
-		if t.scenario.webSocket {
-			return t.audience.watchWebSocket(t.ctx, topicPath(i%topics))
-		}
-		c, err := t.audience.connect(t.ctx, topicPath(i%topics))
+		path := t.server.dialect.livePath(topicName(i % topics))
+		v, err := t.audience.join(t.ctx, path, func() {})
 		for n := 1; n < streams && err == nil; n++ {
-			err = c.subscribe(topicPath(i % topics))
+			err = v.(*connection).subscribe(path)
 		}
 		if err == nil {
-			go c.watch()
+			go t.audience.watch(v)
 		}
 		return err
 	}))
@@ -103,9 +107,14 @@ func (t *trial) watch(connections, streams, topics int) {
 func (t *trial) warmUp(topics, viewersPerTopic int) *publisher {
 	// nchan responds before the worker that owns the channel knows of the subscriber.
 	time.Sleep(200 * time.Millisecond)
-	p := newPublisher(t.ctx, t.server.plain, topics, t.check)
+	p := newPublisher(t.ctx, t.server, topics, t.check)
 	t.deliver(t.ctx, p, 5000, topics, viewersPerTopic)
 	return p
+}
+
+// confirm delivers one more event on each topic, which exposes a repeat of the last measured one.
+func (t *trial) confirm(p *publisher, viewersPerTopic int) {
+	t.deliver(t.ctx, p, 5000, p.topics, viewersPerTopic)
 }
 
 // deliver publishes n events, or fewer if until ends, and waits for all their deliveries.

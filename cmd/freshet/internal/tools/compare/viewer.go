@@ -3,138 +3,77 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
-	"io"
 	"net"
-	"slices"
-	"strconv"
-	"sync"
-	"sync/atomic"
+	"strings"
 	"time"
-
-	"golang.org/x/net/http2"
-	"golang.org/x/net/http2/hpack"
 )
 
-// An audience is the viewers of one trial.
-type audience struct {
-	address   string
-	fromState bool          // streams are open at their first event, which may have any number
-	browser   bool          // requests ask for gzip and pulses
-	deflates  bool          // WebSockets offer permessage-deflate
-	options   string        // further parameters of a browser, each after "&"
-	roundTrip time.Duration // that is added to each TLS handshake
-	fail      func(error)   // reports a broken connection or a wrong event
+// A transport is how viewers connect. All have TLS 1.3.
+type transport int
 
-	delivered atomic.Int64
-	received  atomic.Int64 // bytes of streams
+const (
+	overHTTP2 transport = iota
+	overHTTP3
+	overWebSocket
+)
 
-	mu         sync.Mutex
-	deliveries []delivery
+// A viewer is a connection for one goroutine at a time.
+type viewer interface {
+	// step reads once, and checks the events in what it got.
+	step() error
 }
 
-type delivery struct {
-	number  int64
-	latency time.Duration
+// join opens a viewer with one subscription, which lasts until ctx ends. It calls wait just before it dials.
+func (a *audience) join(ctx context.Context, path string, wait func()) (viewer, error) {
+	switch a.transport {
+	case overHTTP3:
+		wait()
+		return a.joinHTTP3(ctx, path)
+	case overWebSocket:
+		return a.joinWebSocket(ctx, path, wait)
+	default:
+		return a.connectAfter(ctx, path, wait)
+	}
 }
 
-// takeDeliveries returns the deliveries since the previous call.
-func (a *audience) takeDeliveries() []delivery {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	taken := a.deliveries
-	a.deliveries = nil
-	return taken
-}
-
-// A stream checks the events of one viewer.
-type stream struct {
-	last    []int64 // number of each lane's latest event
-	partial []byte
-	open    bool
-	gzip    *gunzipper // nil = the response is not compressed
-
-	check func(block []byte) error // replaces that of numbered events; nil = none
-}
-
-// receive takes the next bytes of a stream, cut anywhere.
-func (a *audience) receive(s *stream, p []byte) error {
-	a.received.Add(int64(len(p)))
-	if s.gzip != nil {
-		var err error
-		if p, err = s.gzip.decode(p); err != nil {
+// awaitOpen reads until one of a viewer's streams is open.
+func awaitOpen(v viewer, s *stream) error {
+	for !s.open {
+		if err := v.step(); err != nil {
 			return err
 		}
 	}
-	s.partial = append(s.partial, p...)
-	rest := s.partial
-	for {
-		block, after, complete := bytes.Cut(rest, []byte("\n\n"))
-		if !complete {
-			s.partial = append(s.partial[:0], rest...)
-			return nil
-		}
-		rest = after
-		if s.check != nil {
-			if err := s.check(block); err != nil {
-				return err
-			}
-			continue
-		}
-		_, data, isEvent := bytes.Cut(block, []byte("data: #"))
-		s.open = s.open || isEvent || !a.fromState
-		if !isEvent {
-			continue
-		}
-		data, _, _ = bytes.Cut(data, []byte("\n"))
-		if err := a.count(s, data); err != nil {
-			return err
-		}
-	}
-}
-
-// count checks and records a delivery. data follows the event's "#".
-func (a *audience) count(s *stream, data []byte) error {
-	if len(data)+1 != eventBytes {
-		return fmt.Errorf("an event has %d bytes instead of %d", len(data)+1, eventBytes)
-	}
-	number, badNumber := strconv.ParseInt(string(data[:9]), 10, 64)
-	due, badTime := strconv.ParseInt(string(data[10:29]), 10, 64)
-	lane, badLane := strconv.ParseUint(string(data[30:33]), 10, 8)
-	if err := errors.Join(badNumber, badTime, badLane); err != nil {
-		return err
-	}
-	for len(s.last) <= int(lane) {
-		s.last = append(s.last, 0)
-	}
-	if last := s.last[lane]; number != last+1 && !(a.fromState && last == 0) {
-		return fmt.Errorf("event %d followed event %d", number, last)
-	}
-	s.last[lane] = number
-	latency := time.Since(time.Unix(0, due))
-	a.mu.Lock()
-	a.deliveries = append(a.deliveries, delivery{number, latency})
-	a.mu.Unlock()
-	a.delivered.Add(1)
 	return nil
 }
 
-// A connection is an HTTP/2 client for one goroutine at a time.
-type connection struct {
-	audience *audience
-	tls      *tls.Conn
-	framer   *http2.Framer // writes to out
-	out      bytes.Buffer
-	encoder  *hpack.Encoder // writes to header
-	header   bytes.Buffer
-	streams  []*stream
+// watch reads until the viewer's connection ends.
+func (a *audience) watch(v viewer) {
+	for {
+		if err := v.step(); err != nil {
+			a.fail(fmt.Errorf("viewer: %w", err))
+			return
+		}
+	}
 }
 
-// X25519 is the key exchange that both servers have: OpenSSL 3.0 has no post-quantum one.
+// streamRequest returns the path and the headers of an SSE request.
+func (a *audience) streamRequest(path string) (string, [][2]string) {
+	headers := [][2]string{{"accept", "text/event-stream"}}
+	if !a.browser {
+		return path, headers
+	}
+	separator := "?"
+	if strings.Contains(path, "?") {
+		separator = "&"
+	}
+	headers = append(headers, [2]string{"accept-encoding", "gzip, deflate, br, zstd"})
+	return path + separator + "pulse=true" + a.options, headers
+}
+
+// X25519 is the key exchange that all servers have: OpenSSL 3.0 has no post-quantum one.
 var clientTLS = &tls.Config{
 	InsecureSkipVerify: true, ServerName: "localhost", NextProtos: []string{"h2"},
 	MinVersion: tls.VersionTLS13, CurvePreferences: []tls.CurveID{tls.X25519},
@@ -146,11 +85,6 @@ type discardTickets struct{}
 
 func (discardTickets) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
 func (discardTickets) Put(string, *tls.ClientSessionState)        {}
-
-// connect opens a connection with one stream. It is closed when ctx ends.
-func (a *audience) connect(ctx context.Context, path string) (*connection, error) {
-	return a.connectAfter(ctx, path, func() {})
-}
 
 // A lateConn dials when the ClientHello is written, and delays the response to it.
 type lateConn struct {
@@ -175,8 +109,9 @@ func (c *lateConn) Write(p []byte) (n int, err error) {
 	return c.Conn.Write(p)
 }
 
-// connectAfter is connect with a call of wait between computing the ClientHello and dialing.
-func (a *audience) connectAfter(ctx context.Context, path string, wait func()) (*connection, error) {
+// dialTLS calls wait between computing the ClientHello and dialing. The connection has a deadline,
+// which the caller clears, and is closed when ctx ends.
+func (a *audience) dialTLS(ctx context.Context, config *tls.Config, wait func()) (*tls.Conn, error) {
 	tcp := &lateConn{delay: a.roundTrip, dial: func() (net.Conn, error) {
 		wait()
 		tcp, err := (&net.Dialer{Timeout: stallLimit, KeepAlive: -1}).DialContext(ctx, "tcp", a.address)
@@ -186,105 +121,18 @@ func (a *audience) connectAfter(ctx context.Context, path string, wait func()) (
 		}
 		return tcp, err
 	}}
-	c := &connection{audience: a, tls: tls.Client(tcp, clientTLS)}
-	if err := c.tls.Handshake(); err != nil {
+	conn := tls.Client(tcp, config)
+	if err := conn.Handshake(); err != nil {
 		if tcp.Conn != nil {
 			tcp.Close()
 		}
 		return nil, err
 	}
-	c.encoder = hpack.NewEncoder(&c.header)
-	c.framer = http2.NewFramer(&c.out, c.tls)
-	c.framer.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
-	c.framer.SetReuseFrames()
-	const window = 1 << 30 // more than a trial sends on one connection
-	c.out.WriteString(http2.ClientPreface)
-	_ = c.framer.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: window})
-	_ = c.framer.WriteWindowUpdate(0, window)
-	if err := c.subscribe(path); err != nil {
-		tcp.Close()
-		return nil, err
-	}
-	return c, nil
+	return conn, nil
 }
 
 // closeWith resets tcp when ctx ends, which leaves no port in TIME_WAIT for the next trial.
 func closeWith(ctx context.Context, tcp net.Conn) {
 	_ = tcp.(*net.TCPConn).SetLinger(0)
 	context.AfterFunc(ctx, func() { tcp.Close() })
-}
-
-// subscribe adds a stream and reads until it is open.
-func (c *connection) subscribe(path string) error {
-	_ = c.tls.SetDeadline(time.Now().Add(stallLimit))
-	defer c.tls.SetDeadline(time.Time{})
-	c.header.Reset()
-	accepted := [][2]string{{"accept", "text/event-stream"}}
-	if c.audience.browser {
-		path += withPulses + c.audience.options
-		accepted = append(accepted, [2]string{"accept-encoding", "gzip, deflate, br, zstd"})
-	}
-	pseudo := [][2]string{{":method", "GET"}, {":scheme", "https"}, {":authority", c.audience.address}, {":path", path}}
-	for _, field := range append(pseudo, accepted...) {
-		_ = c.encoder.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]})
-	}
-	s := &stream{}
-	c.streams = append(c.streams, s)
-	err := c.framer.WriteHeaders(http2.HeadersFrameParam{
-		StreamID: uint32(2*len(c.streams) - 1), BlockFragment: c.header.Bytes(), EndHeaders: true, EndStream: true,
-	})
-	for err == nil && !s.open {
-		err = c.step()
-	}
-	return err
-}
-
-// watch reads until the connection ends.
-func (c *connection) watch() {
-	for {
-		if err := c.step(); err != nil {
-			c.audience.fail(fmt.Errorf("viewer: %w", err))
-			return
-		}
-	}
-}
-
-// step sends pending frames and handles one from the server.
-func (c *connection) step() error {
-	if _, err := c.out.WriteTo(c.tls); err != nil {
-		return err
-	}
-	frame, err := c.framer.ReadFrame()
-	if err != nil {
-		return err
-	}
-	switch f := frame.(type) {
-	case *http2.DataFrame:
-		if f.StreamEnded() || int(f.StreamID/2) >= len(c.streams) {
-			return fmt.Errorf("stream %d: %w", f.StreamID, io.ErrUnexpectedEOF)
-		}
-		return c.audience.receive(c.streams[f.StreamID/2], f.Data())
-	case *http2.MetaHeadersFrame:
-		if status := f.PseudoValue("status"); status != "200" {
-			return fmt.Errorf("subscribe: status %s", status)
-		}
-		isGzip := func(h hpack.HeaderField) bool { return h.Name == "content-encoding" && h.Value == "gzip" }
-		if slices.ContainsFunc(f.Fields, isGzip) {
-			c.streams[len(c.streams)-1].gzip = new(gunzipper)
-		}
-	case *http2.SettingsFrame:
-		if size, ok := f.Value(http2.SettingHeaderTableSize); ok {
-			c.encoder.SetMaxDynamicTableSize(size)
-		}
-		if !f.IsAck() {
-			return c.framer.WriteSettingsAck()
-		}
-	case *http2.PingFrame:
-		return c.framer.WritePing(true, f.Data)
-	case *http2.RSTStreamFrame:
-		return fmt.Errorf("the server reset a stream: %v", f.ErrCode)
-	case *http2.GoAwayFrame:
-		return fmt.Errorf("the server sent GOAWAY: %v %q", f.ErrCode, f.DebugData())
-	}
-	return nil
 }

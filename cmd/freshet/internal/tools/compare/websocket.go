@@ -4,7 +4,6 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/tls"
 	_ "embed"
@@ -12,10 +11,12 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/gobwas/ws"
 	"github.com/gobwas/ws/wsflate"
@@ -45,80 +46,103 @@ func websocketFanout(t *trial) {
 	t.record(metric{label: "WebSocket: CPU per delivery: " + commas(n) + " connections, 20 events/s", unit: "us"}, cpu)
 }
 
+func websocketWide(t *trial) { t.wideAudience("WebSocket: ", 0) }
+
 func websocketPost(t *trial) {
 	n := t.scaled(2000)
-	cpu, _ := t.deliveryCost(n, 1, n, n)
+	cpu, got := t.deliveryCost(n, 1, n, n)
 	label := fmt.Sprintf("WebSocket: CPU per POST and delivery: %s topics, %[1]s events/s", commas(n))
 	t.record(metric{label: label, unit: "us", maxRatio: 1.4}, cpu)
+	t.record(metric{label: "WebSocket: p99 latency of those POSTs", unit: "ms"}, p99(got))
 }
 
-// watchWebSocket opens a viewer that reads until ctx ends.
-func (a *audience) watchWebSocket(ctx context.Context, path string) error {
-	var s stream
-	_, err := a.readWebSocket(ctx, path, 0, func(message []byte) error {
-		_, data, isEvent := bytes.Cut(message, []byte("#"))
-		if !isEvent {
-			return nil
-		}
-		data, _, _ = bytes.Cut(data, []byte(`"`)) // freshet wraps it in JSON
-		return a.count(&s, data)
-	})
-	return err
+// A webSocket is a viewer that passes each message to check.
+type webSocket struct {
+	tls         *tls.Conn
+	in          *bufio.Reader
+	check       func(message []byte) error
+	windowBytes int // how much text is kept to inflate messages; 0 = check gets them as they came
+	window      deflateWindow
+	message     []byte
 }
 
-// readWebSocket opens a WebSocket, passes its messages to check until ctx ends, and returns its TCP connection.
-// windowBytes is how much text it keeps to inflate messages; 0 = check gets them as they came.
-func (a *audience) readWebSocket(ctx context.Context, path string, windowBytes int, check func([]byte) error) (net.Conn, error) {
-	config := clientTLS.Clone()
-	config.NextProtos = []string{"http/1.1"}
-	dialer := ws.Dialer{Timeout: stallLimit, TLSClient: func(tcp net.Conn, _ string) net.Conn {
-		closeWith(ctx, tcp)
-		return tls.Client(tcp, config)
-	}}
-	if a.deflates {
-		dialer.Extensions = append(dialer.Extensions, wsflate.Parameters{}.Option())
-	}
-	conn, buffered, handshake, err := dialer.Dial(ctx, "wss://"+a.address+path)
+// joinWebSocket opens a viewer of numbered events.
+func (a *audience) joinWebSocket(ctx context.Context, path string, wait func()) (viewer, error) {
+	w, err := a.dialWebSocket(ctx, path, wait)
 	if err != nil {
 		return nil, err
 	}
-	if len(handshake.Extensions) != len(dialer.Extensions) {
-		return nil, errors.New("the server has declined compression")
+	s := &stream{open: !a.greeted && !a.fromState}
+	w.check = func(message []byte) error { return a.receiveMessage(s, message) }
+	if err := awaitOpen(w, s); err != nil {
+		w.tls.NetConn().Close()
+		return nil, err
 	}
-	socket := struct {
-		io.Reader
-		io.Writer
-	}{bufio.NewReader(conn), conn}
-	if buffered != nil {
-		socket.Reader = buffered
-	}
-	go func() { a.fail(fmt.Errorf("viewer: %w", readMessages(socket, windowBytes, check))) }()
-	return conn.(*tls.Conn).NetConn(), nil
+	return w, w.tls.SetDeadline(time.Time{})
 }
 
-// readMessages reads until an error. Neither server fragments its messages.
-func readMessages(socket io.ReadWriter, windowBytes int, check func([]byte) error) error {
-	var window deflateWindow
-	var message []byte
-	for {
-		header, err := ws.ReadHeader(socket)
-		if err != nil {
-			return err
-		}
-		message = slices.Grow(message[:0], int(header.Length))[:header.Length]
-		_, err = io.ReadFull(socket, message)
-		if err == nil && header.Rsv1() && windowBytes > 0 {
-			message, err = window.inflate(append(message, emptyBlock+finalBlock...), windowBytes)
-		}
-		switch {
-		case err != nil:
-		case header.OpCode.IsControl():
-			err = wsutil.HandleServerControlMessage(socket, wsutil.Message{OpCode: header.OpCode, Payload: message})
-		default:
-			err = check(message)
-		}
+// readWebSocket opens a WebSocket, passes its messages to check until ctx ends, and returns its TCP connection.
+func (a *audience) readWebSocket(ctx context.Context, path string, windowBytes int, check func([]byte) error) (net.Conn, error) {
+	w, err := a.dialWebSocket(ctx, path, func() {})
+	if err != nil {
+		return nil, err
+	}
+	w.windowBytes, w.check = windowBytes, check
+	go a.watch(w)
+	return w.tls.NetConn().(*lateConn).Conn, w.tls.SetDeadline(time.Time{})
+}
+
+// dialWebSocket is dialTLS followed by the upgrade.
+func (a *audience) dialWebSocket(ctx context.Context, path string, wait func()) (*webSocket, error) {
+	target, err := url.Parse("wss://" + a.address + path)
+	if err != nil {
+		return nil, err
+	}
+	config := clientTLS.Clone()
+	config.NextProtos = []string{"http/1.1"}
+	conn, err := a.dialTLS(ctx, config, wait)
+	if err != nil {
+		return nil, err
+	}
+	var dialer ws.Dialer
+	if a.deflates {
+		dialer.Extensions = append(dialer.Extensions, wsflate.Parameters{}.Option())
+	}
+	in, handshake, err := dialer.Upgrade(conn, target)
+	if err == nil && len(handshake.Extensions) != len(dialer.Extensions) {
+		err = errors.New("the server has declined compression")
+	}
+	if err != nil {
+		conn.NetConn().Close()
+		return nil, err
+	}
+	if in == nil { // nothing has followed the response yet
+		in = bufio.NewReader(conn)
+	}
+	return &webSocket{tls: conn, in: in}, nil
+}
+
+// step handles one frame.
+func (w *webSocket) step() error {
+	header, err := ws.ReadHeader(w.in)
+	if err != nil {
+		return err
+	}
+	if !header.Fin {
+		return errors.New("a message is fragmented, which this client does not support")
+	}
+	w.message = slices.Grow(w.message[:0], int(header.Length))[:header.Length]
+	if _, err := io.ReadFull(w.in, w.message); err != nil {
+		return err
+	}
+	if header.OpCode.IsControl() {
+		return wsutil.HandleServerControlMessage(w.tls, wsutil.Message{OpCode: header.OpCode, Payload: w.message})
+	}
+	if header.Rsv1() && w.windowBytes > 0 {
+		w.message, err = w.window.inflate(append(w.message, emptyBlock+finalBlock...), w.windowBytes)
 		if err != nil {
 			return err
 		}
 	}
+	return w.check(w.message)
 }
