@@ -44,6 +44,7 @@ var exchanges = []exchange{
 	{304, "GET /events/a?format=json\nIf-None-Match: *", ""},
 	{200, "GET /events/a?keys=1,2&added=2\nLast-Event-ID: 1", ""},
 	{200, "GET /events?topic=a&topic=b&from=state&format=json", ""},
+	{200, "GET /events?topic=a&topic=b&topic_order=1,0&format=json", ""},
 	{400, "GET /events/a?format=json&limit=0", ""},
 	{400, "GET /events/a?every=3s", ""},
 	{400, "GET /events", ""},
@@ -52,6 +53,7 @@ var exchanges = []exchange{
 	{200, "GET /events/a?format=json&from=start", ""},
 	{204, "GET /events/a", ""},
 	{204, "DELETE /events/a?forget=true", ""},
+	{204, "DELETE /events?topic=scores%2F1", ""},
 	{200, "GET /freshet.js", ""},
 	{200, "GET /freshet.d.ts", ""},
 }

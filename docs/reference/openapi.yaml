@@ -2,7 +2,10 @@ openapi: 3.0.3
 info:
   title: freshet
   version: "1"
-  description: The public listeners of a relay. http-api.md and the pages it links to give the semantics.
+  description: >-
+    The public listeners of a relay. http-api.md and the pages it links to give the semantics.
+    This file leaves out the admin listener (health, metrics, reload, revocation), which has its own
+    address and token; admin.md lists its routes.
 servers:
   - url: http://127.0.0.1:8080
 security: [{bearer: []}]
@@ -13,11 +16,11 @@ paths:
       - name: topic
         in: path
         required: true
-        description: A topic name. Its slashes must not be percent-encoded; if your client does that, use /events?topic=.
+        description: A topic name. Its slashes must not be percent-encoded; generated clients do that, so use the operations of /events for such names.
         schema: {$ref: "#/components/schemas/Topic"}
     get:
       operationId: subscribe
-      summary: Subscribe to a topic, or fetch a page of it
+      summary: Subscribe to a topic, or fetch its events as JSON
       security: [{}, {bearer: []}, {query: []}]
       parameters:
         - $ref: "#/components/parameters/from"
@@ -43,7 +46,7 @@ paths:
         "101": {description: "With Upgrade: websocket. Each message is an Event."}
         "200": {$ref: "#/components/responses/Events"}
         "204": {description: The topics have ended and nothing is left.}
-        "304": {description: The page matches If-None-Match.}
+        "304": {description: The JSON response matches If-None-Match.}
         default: {$ref: "#/components/responses/Problem"}
     post:
       operationId: publish
@@ -83,13 +86,17 @@ paths:
   /events:
     get:
       operationId: subscribeToSeveral
-      summary: Subscribe to several topics, or fetch a page of them
+      summary: Subscribe to several topics, or fetch their events as JSON
       security: [{}, {bearer: []}, {query: []}]
       parameters:
         - name: topic
           in: query
           required: true
           schema: {type: array, minItems: 1, maxItems: 32, items: {$ref: "#/components/schemas/Topic"}}
+        - name: topic_order
+          in: query
+          description: Restores the order of the topics behind a cache that sorts the query. For each topic, its index in the sorted list.
+          schema: {type: string, example: "2,0,1"}
         - $ref: "#/components/parameters/from"
         - $ref: "#/components/parameters/last_event_id"
         - $ref: "#/components/parameters/Last-Event-ID"
@@ -133,19 +140,28 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/BatchReceipt"}}
         default: {$ref: "#/components/responses/Problem"}
+    delete:
+      operationId: endByName
+      summary: End or erase a topic that is named in the query
+      parameters:
+        - {name: topic, in: query, required: true, schema: {$ref: "#/components/schemas/Topic"}}
+        - {name: forget, in: query, schema: {type: boolean}, description: Erase the events immediately.}
+      responses:
+        "204": {description: Ended.}
+        default: {$ref: "#/components/responses/Problem"}
 
   /freshet.js:
     get:
       operationId: script
       security: []
       responses:
-        "200": {description: The page script., content: {text/javascript: {}}}
+        "200": {description: The JavaScript client., content: {text/javascript: {}}}
   /freshet.d.ts:
     get:
       operationId: scriptTypes
       security: []
       responses:
-        "200": {description: The page script's type declarations., content: {text/plain: {}}}
+        "200": {description: The JavaScript client's type declarations., content: {text/plain: {}}}
 
 components:
   securitySchemes:
@@ -170,16 +186,16 @@ components:
     same_origin: {name: same_origin, in: query, schema: {type: boolean}, description: "On a WebSocket, respond 403 instead of ignoring the page's cookies."}
     heartbeat: {name: heartbeat, in: query, schema: {type: boolean}, description: "On a WebSocket, send each heartbeat as a message too."}
     charset: {name: charset, in: query, schema: {type: string, enum: [utf-8]}, description: Name the charset in a stream's Content-Type.}
-    format: {name: format, in: query, schema: {type: string, enum: [json]}, description: Respond with a finite page.}
-    limit: {name: limit, in: query, schema: {type: integer, minimum: 1, default: 1000}, description: Events per page. A page has at most 10000.}
+    format: {name: format, in: query, schema: {type: string, enum: [json]}, description: Respond with finite JSON instead of a stream.}
+    limit: {name: limit, in: query, schema: {type: integer, minimum: 1, default: 1000}, description: Events per JSON response. A response has at most 10000.}
     Idempotency-Key: {name: Idempotency-Key, in: header, schema: {type: string, maxLength: 256}, description: Makes retries safe for two minutes.}
 
   responses:
     Events:
-      description: A stream, or with format=json a page.
+      description: A stream, or with format=json a JSON response.
       headers:
-        Freshet-Partial: {schema: {type: boolean}, description: "On a page or with control=off, the state is partial."}
-        ETag: {schema: {type: string}, description: Of a page.}
+        Freshet-Partial: {schema: {type: boolean}, description: "In a JSON response or with control=off, the state is partial."}
+        ETag: {schema: {type: string}, description: Of a JSON response.}
       content:
         text/event-stream: {}
         application/json: {schema: {$ref: "#/components/schemas/Page"}}
@@ -203,15 +219,16 @@ components:
         remove: {type: boolean}
         delta: {type: string, enum: [fossil], description: "On a WebSocket with delta=true, data is a delta."}
         data: {type: string}
-        time: {type: string, format: date-time, description: "On a page, the event's commit."}
+        time: {type: string, format: date-time, description: "In a JSON response, the event's commit."}
     Page:
+      description: The response to format=json.
       type: object
       required: [events, id, more]
       properties:
         events: {type: array, items: {$ref: "#/components/schemas/Event"}}
-        id: {type: string, description: Resumes a stream or the next page.}
+        id: {type: string, description: Resumes a stream or the next JSON request.}
         more: {type: boolean}
-        reset: {type: array, items: {type: string}, description: Topics whose state begins on this page.}
+        reset: {type: array, items: {type: string}, description: Topics whose state begins in this response.}
         partial: {type: boolean}
         truncated: {type: boolean, description: The log begins after the time in from.}
         ended: {type: boolean}
