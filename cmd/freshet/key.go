@@ -12,11 +12,13 @@ import (
 
 var keyCommand = &cli.Command{
 	Name:    "key",
-	Summary: "generate a cluster key",
-	Details: `Prints 32 random bytes in base64, for cluster.key on all relays. Anyone who has the key can read
-cluster traffic and join. Store it as a secret, and pass it as FRESHET_CLUSTER_KEY or ${NAME}.
+	Summary: "generate a random key, secret or token",
+	Details: `Prints 32 random bytes in base64, for cluster.key, access.secret, listen.admin_token or a publish
+token. Generate one for each purpose, store it as a secret, and refer to it in the file as ${NAME}.
 
-To rotate it, do three rolling restarts: with [old, new], then [new, old], then [new].`,
+All relays of a cluster need the same cluster.key (FRESHET_CLUSTER_KEY). Anyone who has it can read
+cluster traffic and join. To rotate it, do three rolling restarts: with [old, new], then [new, old],
+then [new].`,
 	Define: func(*flag.FlagSet) cli.Action {
 		return cli.WithoutArguments(func(_ context.Context, t *cli.Terminal) error {
 			_, err := fmt.Fprintln(t.Stdout, newKey())
