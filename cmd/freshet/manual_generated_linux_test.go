@@ -102,30 +102,3 @@ func flagsOf(help string) string {
 	_, flags, _ := strings.Cut(help, "\nflags:\n")
 	return flags
 }
-
-// configurationPage gives each paragraph of the reference file a heading of its top-level keys. A comment
-// that opens a paragraph becomes prose, and lines that are commented out become an example.
-func configurationPage(t *testing.T) string {
-	var page strings.Builder
-	page.WriteString("# Configuration\n")
-	parts := regexp.MustCompile(`^((?:#.*\n)*)((?:[^#].*\n)*)((?s).*)$`)
-	for section := range strings.SplitSeq(strings.TrimSpace(outputOf(t, "config")), "\n\n") {
-		m := parts.FindStringSubmatch(section + "\n")
-		comment, settings, example := m[1], m[2], m[3]
-		if keys := regexp.MustCompile(`(?m)^\w+`).FindAllString(settings, -1); keys != nil {
-			fmt.Fprintf(&page, "\n## %s\n", strings.Join(keys, ", "))
-		}
-		if comment != "" {
-			prose := regexp.MustCompile(`(?m)^# ?`).ReplaceAllString(comment, "")
-			page.WriteString("\n" + strings.NewReplacer(`"`, "`", "$", `\$`).Replace(prose))
-		}
-		if settings != "" {
-			fmt.Fprintf(&page, "\n```yaml\n%s```\n", settings)
-		}
-		if example != "" {
-			example = regexp.MustCompile(`(?m)^#`).ReplaceAllString(example, "")
-			fmt.Fprintf(&page, "\nThis example explains the settings:\n\n```yaml\n%s```\n", example)
-		}
-	}
-	return page.String()
-}

@@ -11,6 +11,9 @@ import (
 type entry struct {
 	comment string
 	value   any // the default; nil for a section, and for a key that stands only in an example
+
+	text      string // the value as it is written
+	isExample bool   // text is an example, and says nothing about the default
 }
 
 var (
@@ -51,7 +54,7 @@ func readReference(reference string) map[string]entry {
 		if entries[path].comment != "" {
 			continue
 		}
-		e := entry{comment: comment}
+		e := entry{comment: comment, text: strings.TrimSpace(value), isExample: isExample}
 		if !isExample {
 			_ = yaml.Unmarshal([]byte(value), &e.value) // config.Default has read it before
 		}

@@ -1,4 +1,5 @@
-// Package schema describes the configuration file as a JSON Schema, for editors.
+// Package schema describes the configuration file: as a JSON Schema for editors, and as a list of
+// settings for the manual.
 //
 // The keys and their types come from config.Config, and the descriptions from the comments of
 // config.Reference. The schema allows whatever the loader reads. It knows no ranges, and no rules that

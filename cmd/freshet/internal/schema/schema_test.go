@@ -8,8 +8,8 @@ import (
 	"freshet/cmd/freshet/config"
 )
 
-// An editor shows a description alone, so it must not continue the comment of another key.
-var fragment = regexp.MustCompile(`^(or|and|its|the same) |as above|,$`)
+// An editor and the manual show a description alone, so it must not continue the comment of another key.
+var fragment = regexp.MustCompile(`^(or|and|it|its|the same) |as above|,$`)
 
 func TestEveryPropertyIsDescribed(t *testing.T) {
 	checkDescriptions(t, "", describe("", reflect.TypeFor[config.Config](), readReference(config.Reference)))
