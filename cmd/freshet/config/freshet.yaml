@@ -55,8 +55,8 @@ tls:                          # certificates for listen.public
   self_signed: false          # generate a self-signed certificate, which is cached in
                               # ~/.config/freshet/self-signed.pem. true: for localhost; a list adds
                               # further names
-  certificates: []            # additional certificates, selected by SNI. Their files are read again like
-                              # tls.cert
+  certificates: []            # additional certificates for listen.public, selected by SNI. Their files
+                              # are read again like tls.cert
   acme:                       # automatic certificates, by default from Let's Encrypt. In a cluster, give
                               # each relay the same settings, and set cluster.key or cluster.tls
     domains: []               # the names to get certificates for. Port 443 of each must reach
