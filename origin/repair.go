@@ -20,6 +20,9 @@ import (
 // and rechecks twice, since a lagging replica or a cache may have answered. The stream goes on meanwhile, and wins: a
 // response changes no key that the stream has set or removed since the loss.
 //
+// Rechecks go on every recheckAfter while the response is not whole, as when an item exceeds a limit. Other requests
+// are requestInterval apart, so a second loss within that time can get an ordinary gap.
+//
 // Between a gap that outdates no value and the differences, old values have no mark. So the pull saves no place
 // meanwhile, and a successor finds the loss again. Since an origin may not repeat its own gap, a successor also
 // requests a response if a log has such a gap.

@@ -35,6 +35,10 @@
 // may not be committed, and the owners of topics drop those that they have. If the origin cannot resume, the topics get a gap.
 // A template's next owner resumes after the newest logged event, which needs an origin's id for that.
 //
+// A refused feed moves only after two probes by another relay have passed; each can delay the pull's next attempt by
+// about three seconds. An origin that is down for all gets about six probes in the first ten minutes, and then one
+// every four minutes. A probe's Retry-After holds back only further probes.
+//
 // During a partition each side pulls. Afterwards, the events with ids that only one side has received are merged, each once.
 // Of events without ids, each key ends on its latest value.
 package feeds
