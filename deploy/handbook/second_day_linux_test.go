@@ -110,22 +110,27 @@ func (s *site) followFirstDay() {
 	s.startRelays()
 }
 
-// installRelays shortens two waits in the file of three-relays.md: drain_delay, which only adds up over
-// twenty restarts, and event_timeout, so that a night takes seconds.
+// installRelays shortens drain_delay in the file of three-relays.md, since it only adds up over twenty restarts.
 func (s *site) installRelays() {
 	page := readPage(s.t, "three-relays.md")
 	file := page.take("Configure", 1)[0]
-	file.Text = strings.NewReplacer("drain_delay: 5s", "drain_delay: 0s", "event_timeout: 5m", "event_timeout: 3s").Replace(file.Text)
+	file.Text = strings.ReplaceAll(file.Text, "drain_delay: 5s", "drain_delay: 0s")
 	s.operator.follow(file)
 	s.operator.follow(page.take("Install", 1)...)
 }
 
+// startRelays also adds the feed. It shortens event_timeout, so that a night takes seconds.
 func (s *site) startRelays() {
 	page := readPage(s.t, "three-relays.md")
 	s.operator.follow(page.take("Start", 2)...)
 	s.awaitCertificate("relay1", "relay2", "relay3")
-	s.origin.score()
 	s.operator.follow(page.take("Check HTTP/2, HTTP/3 and the token", 2)...)
+	s.addFeed(page, "event_timeout: 5m", "event_timeout: 3s")
+	s.origin.score()
+	s.origin.score() // 1:0 is also what the operator has published
+	s.operator.expect(`$ freshet tail -url $url -from state -n 1 scores
+... message {"match":45,"score":"2:0"}
+`)
 }
 
 // wantShutOut starts a retired relay, which must be refused for its key, and stops it.

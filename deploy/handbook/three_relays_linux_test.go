@@ -50,13 +50,8 @@ func TestThreeRelays(t *testing.T) {
 		t.Fatalf("the secrets were\n%sand now the operator and relay3 have\n%s", secrets, got)
 	}
 
-	s.origin.score()
 	follow(take("Check HTTP/2, HTTP/3 and the token", 2)...)
-
-	replay := take("Replay at another relay", 2)
-	follow(replay[0])
-	s.origin.score()
-	follow(replay[1])
+	follow(take("Replay at another relay", 3)...)
 
 	html := take("A page", 1)[0]
 	follow(html)
@@ -69,10 +64,16 @@ func TestThreeRelays(t *testing.T) {
 
 	s.reloadUntilHTTP3(tab)
 	follow(take("HTTP/3 in a browser", 1)...)
+	s.addFeed(page)
 	s.failOver("HTTP/3", tab, kill[0])
 
 	follow(take("Rehearsing on one machine", 2)...)
 	s.operator.expect("$ freshet cluster | grep -c ready\n3\n")
+	s.operator.expect(`$ freshet tail -h3 -insecure -url https://127.0.0.3:8443 -from state -n 1 scores
+... message {"match":45,"score":"..."}
+$ freshet trace scores 45 | grep -o '{"match".*}'
+{"match":45,"score":"..."}
+`)
 	crowd := readPage(t, "guides/big-event.md").take("On one machine", 1)[0]
 	crowd.Text = strings.NewReplacer("3000", "60", "10s", "1s", "1m", "5s").Replace(crowd.Text)
 	s.keepScoring()
@@ -80,21 +81,38 @@ func TestThreeRelays(t *testing.T) {
 	page.wantAllTaken()
 }
 
-// The page's file is the shipped one, plus its feed and the retention for it.
-func TestProductionFilesAgree(t *testing.T) {
-	text, err := os.ReadFile("../systemd/freshet.yaml")
+// readSettings returns the settings of a file in deploy/systemd, and those that three-relays.md prints.
+func readSettings(t *testing.T, file string) (shipped, printed map[string]any) {
+	t.Helper()
+	text, err := os.ReadFile("../systemd/" + file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var shipped, printed map[string]any
 	block := readPage(t, "three-relays.md").take("Configure", 1)[0]
 	if err := errors.Join(yaml.Unmarshal(text, &shipped), yaml.Unmarshal([]byte(block.Text), &printed)); err != nil {
 		t.Fatal(err)
 	}
+	return shipped, printed
+}
+
+// The page's file is the shipped one, plus the retention for its topics.
+func TestProductionFilesAgree(t *testing.T) {
+	shipped, printed := readSettings(t, "freshet.yaml")
 	delete(printed, "topics")
-	delete(printed, "feeds")
 	if !reflect.DeepEqual(printed, shipped) {
 		t.Errorf("the page has\n%v\nand the shipped file\n%v", printed, shipped)
+	}
+}
+
+// The rehearsal's file is the page's, apart from certificates, paths and addresses.
+func TestRehearsalFileAgrees(t *testing.T) {
+	shipped, printed := readSettings(t, "rehearsal.yaml")
+	delete(printed, "tls")
+	delete(printed, "history")
+	delete(printed["listen"].(map[string]any), "public")
+	printed["cluster"].(map[string]any)["join"] = []any{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
+	if !reflect.DeepEqual(printed, shipped) {
+		t.Errorf("rehearsal.yaml has\n%v\nwant\n%v", shipped, printed)
 	}
 }
 
@@ -126,6 +144,7 @@ type site struct {
 	*machines
 	operator *shell
 	origin   *scoreOrigin
+	hasFeed  bool // the relays read the origin
 }
 
 const (
@@ -160,6 +179,26 @@ func newSite(t *testing.T, hosts int) *site {
 	return s
 }
 
+// score adds a goal at the origin, and returns what the page then shows. Until the relays have a feed,
+// the operator publishes it.
+func (s *site) score() string {
+	shown := s.origin.score()
+	if !s.hasFeed {
+		data := fmt.Sprintf(`{"match":45,"score":%q}`, strings.TrimPrefix(shown, "match 45 "))
+		s.operator.run(`curl -fsS --retry 5 -H "Authorization: Bearer $token" -d '` + data + `' "$url/events/scores?key=45"`)
+	}
+	return shown
+}
+
+// addFeed follows that section of three-relays.md, with each old text replaced by the new one after it.
+func (s *site) addFeed(page *page, oldNew ...string) {
+	for _, block := range page.take("Add a feed", 3) {
+		block.Text = strings.NewReplacer(oldNew...).Replace(block.Text)
+		s.operator.follow(block)
+	}
+	s.hasFeed = true
+}
+
 // open starts a browser that trusts the relays' certificate, and waits until the file shows a current score.
 func (s *site) open(file string, options ...chromedp.ExecAllocatorOption) context.Context {
 	pin := sha256.Sum256(s.awaitCertificate(s.names...).RawSubjectPublicKeyInfo)
@@ -169,7 +208,7 @@ func (s *site) open(file string, options ...chromedp.ExecAllocatorOption) contex
 	if err := chromedp.Do(tab, chromedp.Navigate("file://"+filepath.Join(s.operator.home, file))); err != nil {
 		s.t.Fatal(err)
 	}
-	s.awaitText(tab, s.origin.score())
+	s.awaitText(tab, s.score())
 	return tab
 }
 
@@ -185,7 +224,7 @@ func (s *site) reloadUntilHTTP3(tab context.Context) {
 		if err := chromedp.Do(tab, chromedp.Reload()); err != nil {
 			s.t.Fatal(err)
 		}
-		s.awaitText(tab, s.origin.score())
+		s.awaitText(tab, s.score())
 		return strings.Contains(s.on("relay1", "curl -s 127.0.0.1:8081/metrics"), "\nfreshet_relay_http3_subscribers 1\n")
 	}, func() string { return "the browser stays on HTTP/2" })
 	s.t.Logf("the page is on HTTP/3 after %d reloads", reloads)
@@ -196,15 +235,15 @@ const noteScreens = `window.screens = [];
 	const shown = () => scores.textContent + (getComputedStyle(scores).opacity < 1 ? "\nstale" : "");
 	new MutationObserver(() => screens.push({ text: shown(), at: Date.now() })).observe(scores, { childList: true }) ?? true`
 
-// failOver kills the page's relay, and lets the origin score. The page must mark the old score, and
+// failOver kills the page's relay, and scores a goal. The page must mark the old score, and
 // then get the new one from another relay.
 func (s *site) failOver(protocol string, tab context.Context, kill stage.Block) {
-	old := s.origin.score()
+	old := s.score()
 	s.awaitText(tab, old)
 	chromium.Await(s.t, tab, "the page records its changes", noteScreens)
 	killed := time.Now()
 	s.operator.follow(kill)
-	current := s.origin.score()
+	current := s.score()
 	s.awaitText(tab, current)
 
 	type screen struct {
