@@ -127,7 +127,7 @@ func TestDatabaseOutbox(t *testing.T) {
 	s.awaitTable(page)
 	s.db.awaitTrue("select count(*) = 0 from outbox")
 
-	t.Log("the page is marked without a publisher, and heartbeats alone clear the mark")
+	t.Log("the page is marked without a publisher, and liveness events alone clear the mark")
 	restarted.kill()
 	page.shows("#marks", "stale")
 	s.runLine(s.outbox, "outbox.py", frequentSnapshots)

@@ -68,7 +68,7 @@ func TestDatabaseMainJob(t *testing.T) {
 		s.awaitTable(page)
 		c.collectCounters(r)
 		t.Logf("the page at %s got %s", r.name, page.evaluate("JSON.stringify(counts)"))
-		page.await("it has seen removals and heartbeats", "counts.removals > 0 && counts.heartbeats > 0")
+		page.await("it has seen removals and liveness events", "counts.removals > 0 && counts.livenessEvents > 0")
 		for _, source := range []string{"event", "shown"} {
 			back := page.strings(fmt.Sprintf("regressions.filter((r) => r.startsWith(%q))", source))
 			if len(back) > 0 {

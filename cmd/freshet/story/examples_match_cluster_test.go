@@ -11,7 +11,7 @@ import (
 	"freshet/cmd/freshet/child"
 )
 
-// startMatchCluster starts three relays with the example's configuration, which need no heartbeats.
+// startMatchCluster starts three relays with the example's configuration, which need no liveness events.
 func startMatchCluster(t *testing.T) (relays []*chaosRelay) {
 	addresses, err := child.FreeAddresses(12)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 // matchTimeout stands for the example's event_timeout.
 const matchTimeout = 3 * time.Second
 
-// matchBackend evaluates each line of its input with the example's backend, and sends heartbeats.
+// matchBackend evaluates each line of its input with the example's backend, and sends liveness events.
 const matchBackend = `
 	import { createInterface } from "node:readline";
 	import * as backend from "./backend.js";
@@ -33,7 +33,7 @@ const matchBackend = `
 		for (let number = first; number <= last; number++) addEntry("eng/1", { number, minute: 1, text: "#" + number });
 	};
 	let open = [], isAlive = true, lines = 0;
-	setInterval(() => isAlive && sendHeartbeat(open), 200);
+	setInterval(() => isAlive && sendLivenessEvent(open), 200);
 	for await (const line of createInterface(process.stdin)) {
 		eval(line);
 		await publisher.flush();

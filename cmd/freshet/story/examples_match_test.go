@@ -50,7 +50,7 @@ func TestMatchPageLife(t *testing.T) {
 	check("before the fixtures")
 
 	s.publish(`setSummary("eng/2", derby); setSummary("eng/1", leeds); open = ["eng/1", "eng/2"]`)
-	time.Sleep(matchTimeout) // only heartbeats keep it from being dimmed
+	time.Sleep(matchTimeout) // only liveness events keep it from being dimmed
 	setScore("Leeds v <b>Hull Not started")
 	want.commentary, want.chart = "No commentary so far.", "No chart so far."
 	check("a fixture")

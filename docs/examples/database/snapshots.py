@@ -18,7 +18,7 @@ def publish_snapshot(db: psycopg.Connection[Any]) -> None:
     publisher.snapshot(items or EMPTY_STATE)
 
     # A snapshot without changes has no events, so event_timeout would expire on an idle table.
-    publisher.publish(TOPIC, "", event="heartbeat")
+    publisher.publish(TOPIC, "", event="liveness")
     publisher.flush()
 
 

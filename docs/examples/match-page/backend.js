@@ -65,9 +65,9 @@ export function setChances(id, chances) {
  * Tells the relay that the values are still current. Call it every ten seconds.
  * @param {string[]} ids of all matches that are announced and not closed
  */
-export function sendHeartbeat(ids) {
-  const topic = ["matches/heartbeat", ...ids.flatMap(topicsOf)];
-  publisher.publish({ topic, event: "heartbeat", data: "" });
+export function sendLivenessEvent(ids) {
+  const topic = ["matches/liveness", ...ids.flatMap(topicsOf)];
+  publisher.publish({ topic, event: "liveness", data: "" });
 }
 
 /**

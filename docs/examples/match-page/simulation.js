@@ -84,10 +84,10 @@ async function play(id, { home, away, start, goals }) {
 export async function simulate() {
   for (let day = 0; ; day++) {
     const ids = FIXTURES.map((_, index) => `${day * FIXTURES.length + index + 1}`);
-    const heartbeats = setInterval(() => backend.sendHeartbeat(ids), 10_000);
+    const liveness = setInterval(() => backend.sendLivenessEvent(ids), 10_000);
     const matches = FIXTURES.map((fixture, index) => play(ids[index], fixture));
     await Promise.all([...matches, sleep(DAY * MINUTE)]);
-    clearInterval(heartbeats);
+    clearInterval(liveness);
     ids.forEach(backend.closeMatch);
   }
 }

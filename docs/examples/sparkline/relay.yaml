@@ -16,7 +16,7 @@ views:
 # symbols then need a longer every: an hour of 3,000 symbols fits with every: 1m.
 # With history.dir, the chart survives a restart.
 #
-# event_timeout dims the chart if the publisher stops. Send heartbeats while the market is closed.
+# event_timeout dims the chart if the publisher stops. Send liveness events while the market is closed.
 topics:
   rules:
     - {match: quotes/*, keys: 10000, events: 50000, bytes: 16MiB, event_timeout: 2m}

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// The manual advises heartbeats, so the programs of its lists must leave their rows alone.
-func TestListsOfTheReferenceSkipHeartbeats(t *testing.T) {
+// The manual advises liveness events, so the programs of its lists must leave their rows alone.
+func TestListsOfTheReferenceSkipLivenessEvents(t *testing.T) {
 	t.Parallel()
 	for _, page := range []string{"views.md", "configuration.md"} {
 		program := regexp.MustCompile(`transform: '.*key: \$topic.*?}'`).FindString(readDoc(t, "reference/"+page))
@@ -23,7 +23,7 @@ func TestListsOfTheReferenceSkipHeartbeats(t *testing.T) {
 		events := startRelay(t, "-config", config, "-plain", "127.0.0.1:0").URL("plain") + "/events/"
 		request(t, "POST", events+"matches/1?key=summary", `{"home":"Leeds"}`)
 		logUpTo(t, events+"list", "Leeds")
-		request(t, "POST", events+"matches/1?event=heartbeat", "{}")
+		request(t, "POST", events+"matches/1?event=liveness", "{}")
 		request(t, "POST", events+"matches/1?key=summary", `{"home":"Hull"}`)
 		if log := logUpTo(t, events+"list", "Hull"); len(log) != 2 {
 			t.Errorf("%s: the list has the events %q, want only the two summaries", page, log)
