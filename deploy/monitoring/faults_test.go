@@ -229,7 +229,8 @@ var allFaults = []fault{
 	{"freshet-distant", []string{"FreshetDeliveriesLate"}, func(s *scene) []string {
 		upstream := s.relay()
 		s.every(100*time.Millisecond, func() { s.publish(upstream, "late") })
-		return s.lateMirror(upstream, func(res *http.Response) { res.Body = delayed(res.Body, 7*time.Second) })
+		began := time.Now() // for all responses, or the mirror would end the fault by reconnecting
+		return s.lateMirror(upstream, func(res *http.Response) { res.Body = delayed(res.Body, began, 7*time.Second) })
 	}},
 	{"freshet-flooded", []string{"FreshetFeedBehind"}, func(s *scene) []string {
 		flood := strings.Repeat("data: x\n\n", 10_000)
@@ -269,13 +270,13 @@ func (b *stallingBody) Read(p []byte) (int, error) {
 	return b.ReadCloser.Read(p)
 }
 
-// delayed returns a body whose delay grows to a limit, by half of the time that passes.
-func delayed(body io.ReadCloser, limit time.Duration) io.ReadCloser {
+// delayed returns a body whose delay grows to a limit, by half of the time since began.
+func delayed(body io.ReadCloser, began time.Time, limit time.Duration) io.ReadCloser {
 	type chunk struct {
 		data []byte
 		due  time.Time
 	}
-	began, chunks := time.Now(), make(chan chunk, 10_000)
+	chunks := make(chan chunk, 10_000)
 	go func() {
 		defer close(chunks)
 		defer body.Close()
