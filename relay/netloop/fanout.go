@@ -40,9 +40,8 @@ func (c *conn) Marked() {
 // warmed is how many streams are looked at ahead of being asked.
 const warmed = 16
 
-// warm reads from the next few streams, what h2 has of them, and their bodies, and returns how many. Each is in memory that nobody has
-// touched since the last event. Asked one after the other, each makes the processor wait for three cache lines. Read in a row
-// they come at the same time, which makes a delivery on a connection of a thousand streams a quarter cheaper.
+// warm prefetches the next few streams and their HTTP/2 state, and returns how many. Nothing has touched
+// that memory since the last event. Read in a row, their cache misses overlap.
 func (l *loop) warm(next []*stream) int {
 	next = next[:min(len(next), warmed)]
 	if len(next) < 4 {
@@ -56,7 +55,6 @@ func (l *loop) warm(next []*stream) int {
 		if s.h2 != nil && s.h2.Closed() {
 			seen++
 		}
-		seen += *bodyOf(s)
 	}
 	l.seen += seen // or the compiler would leave the reads out
 	return len(next)

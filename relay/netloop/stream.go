@@ -2,7 +2,6 @@ package netloop
 
 import (
 	"strconv"
-	"unsafe"
 
 	"freshet/relay/h2"
 	"freshet/relay/internal/fanout"
@@ -124,13 +123,3 @@ func (c *conn) drop(s *stream, cause error) {
 		body.Close(cause)
 	}
 }
-
-// bodyOf returns the address of s's body, for loop.warm.
-func bodyOf(s *stream) *byte {
-	if b := (*[2]*byte)(unsafe.Pointer(&s.body))[1]; b != nil {
-		return b
-	}
-	return &nothing
-}
-
-var nothing byte
