@@ -63,7 +63,7 @@ var explainedIn = []struct{ link, settings string }{
 	{"../operations/mirrors.md#the-mirrors-quota-upstream", "mirror.max_pulls"},
 	{"subscribing.md#wire-format", "heartbeat"},
 	{"subscribing.md#pulses", "pulse"},
-	{"subscribing.md#gaps", "stall"},
+	{"subscribing.md#slow-clients", "stall"},
 	{"../operations/deployment.md#graceful-shutdown", "drain drain_delay"},
 	{"../operations/cluster.md#adding-a-relay", "rebalance"},
 	{"http-api.md#errors", "retry"},
