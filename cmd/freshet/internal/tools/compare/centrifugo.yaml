@@ -24,9 +24,11 @@ uni_websocket:
   read_buffer_size: 512
   use_write_buffer_pool: true
   join_push_messages: true # queued events share a frame, without waiting for more
+  write_timeout: 30s # as freshet's stall. For SSE it is fixed at 1 s
 
 client:
   allow_anonymous_connect_without_token: true
+  recovery_max_publication_limit: 4096
 
 channel:
   without_namespace:

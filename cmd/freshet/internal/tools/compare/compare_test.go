@@ -38,8 +38,8 @@ func TestEveryScenario(t *testing.T) {
 		t.Fatal(err)
 	}
 	table, _ := os.ReadFile(filepath.Join(dir, "comparison.md"))
-	if rows := strings.Count(string(table), "\n| "); rows != 117 || strings.Contains(string(table), "NaN") {
-		t.Errorf("want 117 rows of figures, got %d:\n%s", rows, table)
+	if rows := strings.Count(string(table), "\n| "); rows != 118 || strings.Contains(string(table), "NaN") {
+		t.Errorf("want 118 rows of figures, got %d:\n%s", rows, table)
 	}
 }
 

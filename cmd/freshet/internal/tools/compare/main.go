@@ -71,7 +71,7 @@ func parseOptions(args []string) (o options, err error) {
 		names = append(names, s.name)
 	}
 	flags := flag.NewFlagSet("compare", flag.ExitOnError)
-	binaries := flags.String("freshet", "bin/freshet", "freshet binaries, comma-separated; ratios are of the first")
+	binaries := flags.String("freshet", "bin/freshet", "freshet binaries, comma-separated; ratios are relative to the first")
 	module := flags.String("nchan", findNchan(), `nchan's module, for the nginx on PATH; "" leaves nchan out`)
 	installedBun, _ := exec.LookPath("bun")
 	bunBinary := flags.String("bun", installedBun, `Bun's binary; "" leaves Bun out`)

@@ -102,6 +102,7 @@ func wide(t *trial) { t.wideAudience("", 0.55) }
 // wideAudience measures many viewers of one topic. Its labels begin with prefix.
 func (t *trial) wideAudience(prefix string, maxCPURatio float64) {
 	n := t.scaled(10_000)
+	t.duration *= 3 // with few events, one garbage collection would decide the figures
 	cpu, got := t.deliveryCost(n, 1, 1, 1)
 	t.record(metric{label: prefix + "CPU per delivery: " + commas(n) + " connections, 1 event/s", unit: "us", maxRatio: maxCPURatio}, cpu)
 	t.record(metric{label: prefix + "Time until the last of " + commas(n) + " viewers has an event", unit: "ms"}, lastViewer(got))
@@ -146,14 +147,15 @@ func open(t *trial) {
 			return nil
 		}))
 	})
-	t.warmUp(1, len(connections)*(added+1)) // proves that every stream works
+	viewers := len(connections) * (added + 1)
+	t.confirm(t.warmUp(1, viewers), viewers) // proves that every stream works
 	t.record(metric{label: "CPU per stream opened on an open connection", unit: "us", maxRatio: 1}, cpu/float64(len(connections)*added))
 }
 
 func arrival(t *trial) {
 	n := t.scaled(3000)
 	cpu := t.measure(func() { t.watch(n, 1, 1) })
-	t.warmUp(1, n) // proves that every stream works
+	t.confirm(t.warmUp(1, n), n) // proves that every stream works
 	t.record(metric{label: "CPU per new viewer: TLS handshake and subscription", unit: "us", maxRatio: 0.7}, cpu/float64(n))
 }
 

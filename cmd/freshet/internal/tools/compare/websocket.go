@@ -44,6 +44,8 @@ func websocketFanout(t *trial) {
 	n := t.scaled(1000)
 	cpu, _ := t.deliveryCost(n, 1, 1, 20)
 	t.record(metric{label: "WebSocket: CPU per delivery: " + commas(n) + " connections, 20 events/s", unit: "us"}, cpu)
+	size := float64(t.audience.received.Load()) / float64(t.audience.delivered.Load())
+	t.record(metric{label: "WebSocket: bytes per delivery, uncompressed", unit: "B"}, size)
 }
 
 func websocketWide(t *trial) { t.wideAudience("WebSocket: ", 0) }
@@ -73,7 +75,10 @@ func (a *audience) joinWebSocket(ctx context.Context, path string, wait func()) 
 		return nil, err
 	}
 	s := &stream{open: !a.greeted && !a.fromState}
-	w.check = func(message []byte) error { return a.receiveMessage(s, message) }
+	w.check = func(message []byte) error {
+		a.received.Add(int64(len(message)))
+		return a.receiveMessage(s, message)
+	}
 	if err := awaitOpen(w, s); err != nil {
 		w.tls.NetConn().Close()
 		return nil, err
