@@ -64,7 +64,8 @@ var scenarios = append([]scenario{
 	{name: "cluster", run: cluster, peers: mixedPeers, setup: setup{cluster: true}},
 	{name: "open", run: open, peers: onlyNchan},
 	{name: "arrival", run: arrival, peers: mixedPeers},
-	{name: "kickoff", run: kickoff, peers: mixedPeers},
+	// Centrifugo's SSE has a fixed write timeout of 1 s, and drops viewers when the crowd fills the cores.
+	{name: "kickoff", run: kickoff, peers: []string{nchanName, centrifugoWebSocketName}},
 	{name: "snapshot", run: snapshot, peers: onlyRelease, setup: snapshotSetup},
 	{name: "cdn", run: cdn, setup: cdnSetup},
 	{name: "ws-fanout", run: websocketFanout, peers: webSocketPeers, setup: setup{transport: overWebSocket}},
