@@ -132,7 +132,7 @@ limits:                       # what one relay accepts. An error names the limit
   topics: 100000              # maximum topics with events. At the limit, a new topic evicts an ended one,
                               # else the least recently used idle one (template topics first), else it is
                               # rejected. Empty topics with subscribers have a separate limit of this size
-  event_bytes: 256KiB         # maximum size of one event
+  event_bytes: 256KiB         # maximum size of one event; at most topics.bytes
   header_bytes: 16KiB         # maximum size of a request's URL and headers
   websocket_messages: 100     # maximum messages per second from one WebSocket client; the burst is ten
                               # times that
@@ -142,9 +142,10 @@ limits:                       # what one relay accepts. An error names the limit
   logins: 256MiB              # size of the cache of tokens and access.ask responses; when it is full, new
                               # authenticated streams are told to retry
   questions: 64               # maximum concurrent requests to access.ask; more wait
-  address_share: 0.1          # the fraction that one client address may use of connections, handshakes,
-                              # subscribers, empty topics, max_pulls, feeds.demand.max_keys, and of memory
-                              # and CPU for filters and JSON responses; 1: no limit
+  address_share: 0.1          # the fraction that one client IP address may use of connections, handshakes,
+                              # subscribers, empty topics, feeds.max_pulls, mirror.max_pulls,
+                              # feeds.demand.max_keys, and of memory and CPU for filters and JSON
+                              # responses; 1: no limit
   memory: 256MiB              # maximum size of the events and states of all topics together. Eviction
                               # goes by priority: old events of the largest logs first, state and topics
                               # with subscribers last. The default is lower in a container below 600MiB
@@ -375,7 +376,7 @@ feeds: []                     # origins that the relay reads events from
 #                                       # dropped, with a gap. max_event limits each item
 #    event_timeout: 0s                  # after this long without an event the feed is down, and reconnects; 0s: never;
 #                                       # unset: 0s
-#    unmapped_timeout: 0s               # the feed is down after this long with only messages that its mapping cannot
+#    unmapped_timeout: 0s               # a stream is down after this long with only messages that its mapping cannot
 #                                       # turn into events; 0s: never; unset: 0s
 #    updates: merge                     # how an item changes its key's value. merge: a key's later items are JSON merge
 #                                       # patches; replace: all items are whole values. Without this setting, the state
