@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"freshet/cmd/freshet/config"
+	"freshet/cmd/freshet/internal/schema"
 )
 
 // Keys, commands and flags that the README and the manual name are there.
@@ -29,9 +30,18 @@ func namesWhatThereIs(t *testing.T, text string) (some int) {
 		section, _, _ := strings.Cut(key, ".")
 		sections[section] = true
 	}
+	settings, err := schema.Settings()
+	if err != nil {
+		t.Fatal(err)
+	}
 	// Helm's --set names a value of the chart, not a key.
 	for _, m := range regexp.MustCompile("(?:`|[^-]-set )([a-z0-9_]+)((?:\\.[a-z0-9_]+)*)[`:=]").FindAllStringSubmatch(text, -1) {
-		if key := m[1] + m[2]; sections[m[1]] && !slices.ContainsFunc(keys, func(k string) bool { return k == key || strings.HasPrefix(k, key+".") }) {
+		key := m[1] + m[2]
+		exists := slices.ContainsFunc(keys, func(k string) bool { return k == key || strings.HasPrefix(k, key+".") })
+		if m[0] == "`"+key+"`" { // the keys of a list's items can be named by their path, but not set by it
+			exists = exists || slices.ContainsFunc(settings, func(s schema.Setting) bool { return s.Path == key })
+		}
+		if sections[m[1]] && !exists {
 			t.Errorf("it names the key %s, and there is none", key)
 		} else if sections[m[1]] {
 			some++
