@@ -65,15 +65,9 @@ func settingLinks(keys []string) string {
 func titledLink(t *testing.T, link string) string {
 	page, anchor, _ := strings.Cut(link, "#")
 	var titles []string
-	inFence := false
-	for line := range strings.SplitSeq(readPage(t, path.Join("docs/reference", page)), "\n") {
-		if strings.HasPrefix(line, "```") {
-			inFence = !inFence
-		}
-		if inFence || !strings.HasPrefix(line, "#") {
-			continue
-		}
-		title := strings.TrimLeft(line, "# ")
+	prose := fenced.ReplaceAllString(readPage(t, path.Join("docs/reference", page)), "")
+	for _, m := range heading.FindAllStringSubmatch(prose, -1) {
+		title := m[1]
 		if titles == nil || anchorOf(title) == anchor {
 			titles = append(titles, title)
 		}

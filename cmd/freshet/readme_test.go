@@ -14,8 +14,9 @@ import (
 // Keys, commands and flags that the README and the manual name are there.
 func TestReadmeNamesWhatThereIs(t *testing.T) {
 	some := 0
+	settings := allSettings(t)
 	for _, page := range manualPages() {
-		t.Run(page, func(t *testing.T) { some += namesWhatThereIs(t, readPage(t, page)) })
+		t.Run(page, func(t *testing.T) { some += namesWhatThereIs(t, settings, readPage(t, page)) })
 	}
 	if some < 200 {
 		t.Errorf("only %d keys and commands are recognised", some)
@@ -23,16 +24,12 @@ func TestReadmeNamesWhatThereIs(t *testing.T) {
 }
 
 // namesWhatThereIs returns how many keys and commands the text names.
-func namesWhatThereIs(t *testing.T, text string) (some int) {
+func namesWhatThereIs(t *testing.T, settings []schema.Setting, text string) (some int) {
 	keys := config.Keys()
 	sections := map[string]bool{}
 	for _, key := range keys {
 		section, _, _ := strings.Cut(key, ".")
 		sections[section] = true
-	}
-	settings, err := schema.Settings()
-	if err != nil {
-		t.Fatal(err)
 	}
 	// Helm's --set names a value of the chart, not a key.
 	for _, m := range regexp.MustCompile("(?:`|[^-]-set )([a-z0-9_]+)((?:\\.[a-z0-9_]+)*)[`:=]").FindAllStringSubmatch(text, -1) {

@@ -16,7 +16,7 @@ import (
 type scenario struct {
 	name  string
 	run   func(*trial)
-	peers []string // run it beside freshet and its last release; targets refer to the first
+	peers []string // the contenders besides freshet's builds; a target is relative to the first peer
 	setup
 }
 

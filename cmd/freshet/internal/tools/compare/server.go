@@ -39,7 +39,7 @@ type server struct {
 	plains        []string // of a cluster's nodes
 	adminURLs     []string // of freshet's relays
 	dialect       dialect
-	greets        bool // a WebSocket is subscribed only once it has a first message
+	greets        bool // the server confirms a WebSocket's subscription with a first message
 	pids          []int
 	stops         []func()
 }

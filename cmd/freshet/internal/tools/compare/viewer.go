@@ -20,7 +20,7 @@ const (
 	overWebSocket
 )
 
-// A viewer is a connection for one goroutine at a time.
+// A viewer is a client's connection. It is not safe for concurrent use.
 type viewer interface {
 	// step reads once, and checks the events in what it got.
 	step() error
