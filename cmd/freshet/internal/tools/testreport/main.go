@@ -4,6 +4,8 @@
 //
 // It prints a line for each package as that ends, and the output of each test that fails. It ends with
 // the skipped tests and their messages, and the totals. The Makefile runs the tests through it.
+//
+// If no test starts or ends for 20 minutes, it names those that are running, and on Linux stops them with their stacks.
 package main
 
 import (
@@ -57,8 +59,13 @@ func run(out io.Writer, o options, command []string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+	w := newWatchdog(hangLimit, func(running []string) {
+		fmt.Fprintf(os.Stderr, "no test has started or ended for %v; still running:\n\t%s\n", hangLimit, strings.Join(running, "\n\t"))
+		quitChildren(cmd.Process.Pid)
+	})
 	r := newReport(out, o.short)
-	problems := []error{r.read(events)}
+	problems := []error{r.read(events, w.add)}
+	w.stop()
 	exit := cmd.Wait()
 	r.summarize()
 

@@ -60,13 +60,14 @@ func (r *report) summarize() {
 	}
 }
 
-// read takes events until they end. A line that is no event is printed as it is.
-func (r *report) read(events io.Reader) error {
+// read takes events until they end, and shows each to observe. A line that is no event is printed as it is.
+func (r *report) read(events io.Reader, observe func(event)) error {
 	lines := bufio.NewReader(events)
 	for {
 		line, err := lines.ReadBytes('\n')
 		var e event
 		if json.Unmarshal(line, &e) == nil {
+			observe(e)
 			r.add(e)
 		} else {
 			fmt.Fprintf(r.out, "%s", line)

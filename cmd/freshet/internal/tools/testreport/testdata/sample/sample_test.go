@@ -4,6 +4,7 @@ package sample
 import (
 	"os"
 	"testing"
+	"time"
 )
 
 func TestPasses(t *testing.T) { t.Log("chatter") }
@@ -27,3 +28,8 @@ func TestExits(t *testing.T) {
 func TestSlow(t *testing.T) { t.Skip("takes long") }
 
 func TestVanishes(*testing.T) { os.Exit(3) }
+
+func TestHangs(t *testing.T) {
+	t.Log("waiting for ever")
+	time.Sleep(time.Hour)
+}
