@@ -8,8 +8,9 @@ EXAMPLES := docs/examples
 ORIGINS  := cmd/freshet/internal/realorigins/testdata
 FUZZTIME ?= 20s
 ATTACK   ?= 30s
-TIMEOUT  ?= 60m
 ARGS     ?=
+# For all tests of a package, on a slow machine. testreport stops a hung test much sooner.
+TIMEOUT  ?= 90m
 # How many packages are tested at once. Many tests mostly wait, so this is more than a small machine's cores.
 JOBS     ?= 3
 # A file that lists the tests that may be skipped. Without one, any may be.

@@ -25,7 +25,7 @@ const (
 	viewers = 1000
 	every   = 250 * time.Millisecond // an event is published
 	// patience is for steps that a busy machine does slowly. It asserts nothing.
-	patience = 5 * time.Minute
+	patience = 10 * time.Minute
 )
 
 // TestHandbook goes from the archive to three relays behind HAProxy with TLS. A thousand viewers watch while the relays are restarted one after another, while

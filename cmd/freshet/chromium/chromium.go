@@ -10,6 +10,9 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
+// hangLimit ends the browser of a test that hangs. The longest test takes over two minutes on two busy cores.
+const hangLimit = 10 * time.Minute
+
 // Open starts a headless Chromium with one tab, which ends with the test. If there is no Chromium on this
 // machine, it skips the test. The options override the usual ones.
 func Open(t *testing.T, options ...chromedp.ExecAllocatorOption) context.Context {
@@ -30,13 +33,14 @@ func Open(t *testing.T, options ...chromedp.ExecAllocatorOption) context.Context
 	options = append([]chromedp.ExecAllocatorOption{
 		chromedp.ExecPath(path), chromedp.Headless, chromedp.NoFirstRun, chromedp.NoDefaultBrowserCheck,
 		chromedp.NoSandbox, chromedp.DisableGPU, chromedp.UserDataDir(t.TempDir()),
+		chromedp.WSURLReadTimeout(2 * time.Minute), // for its start
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-background-networking", true),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-sync", true),
 		chromedp.Flag("disable-dev-shm-usage", true), chromedp.Flag("ignore-certificate-errors", true),
 		// Even without a window, Chromium loads its address bar's pop-ups, which more than doubles the work of a start.
 		chromedp.Flag("disable-features", "WebUIOmniboxPopup,WebUIOmniboxAimPopup"),
 	}, options...)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
 	t.Cleanup(cancel)
 	ctx, stop := chromedp.NewExecAllocator(ctx, options...)
 	t.Cleanup(stop)

@@ -146,7 +146,7 @@ http {
 		nginx.Process.Kill()
 		nginx.Wait()
 	})
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		if c, err := net.Dial("tcp", at[1]); err == nil {
 			c.Close()
 			return "http://" + at[0], "http://" + at[1]

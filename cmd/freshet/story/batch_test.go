@@ -187,7 +187,7 @@ func TestBatchingPublishers(t *testing.T) {
 }
 
 func publishWithBatcher(t *testing.T, relays []string) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
 	defer cancel()
 	must := func(err error) {
 		t.Helper()

@@ -295,14 +295,14 @@ func evaluate(t *testing.T, ctx context.Context, script string) int {
 // await asks the page until the expression has the value.
 func await(t *testing.T, ctx context.Context, expression string, want int) {
 	t.Helper()
-	patience := time.After(15 * time.Second)
+	deadline := time.After(patience)
 	for {
 		n := evaluate(t, ctx, expression)
 		if n == want {
 			return
 		}
 		select {
-		case <-patience:
+		case <-deadline:
 			missing, _ := chromedp.Run(ctx, chromedp.Evaluate[string]("JSON.stringify(Object.entries(seen).filter(([k, v]) => !v.some(e => e.Type === 'over')).map(([k]) => k))"))
 			t.Fatalf("%s is %d, not %d; without an end: %s", expression, n, want, missing)
 		case <-time.After(50 * time.Millisecond):

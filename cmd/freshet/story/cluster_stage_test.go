@@ -27,6 +27,9 @@ var storyTime = flag.Duration("cluster.story", 5*time.Second, "how long a cluste
 // patience is for what must happen, on a machine that is busy with other tests.
 const patience = 40 * time.Second
 
+// hangLimit ends a program that runs a whole test. It asserts no time.
+const hangLimit = 10 * time.Minute
+
 // A clusterStage is relays of the real program in one process, on a network that can be cut, each behind a proxy:
 //
 //	poster ──► proxy ──► member r1 ─┐

@@ -36,7 +36,7 @@ func TestRelayOutlivesItsLogReader(t *testing.T) {
 			check(err)
 			check(relay.Start())
 			defer relay.Process.Kill()
-			defer time.AfterFunc(time.Minute, func() { relay.Process.Kill() }).Stop()
+			defer time.AfterFunc(3*time.Minute, func() { relay.Process.Kill() }).Stop()
 			_, err = bufio.NewReader(stdout).ReadString('\n')
 			check(err)
 			if reader == "exits" {

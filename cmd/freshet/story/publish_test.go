@@ -205,12 +205,12 @@ func TestStoryRelayRestarts(t *testing.T) {
 	}
 	awaitAll := func(n uint64) {
 		t.Helper()
-		patience := time.After(20 * time.Second)
+		deadline := time.After(patience)
 		for i := range subscribers {
 			for last(&subscribers[i]) < n {
 				select {
 				case <-arrived:
-				case <-patience:
+				case <-deadline:
 					t.Fatalf("subscriber %d got no further than %d of %d", i, last(&subscribers[i]), n)
 				}
 			}

@@ -31,7 +31,7 @@ func TestResumableStream(t *testing.T) {
 	for name, set := range map[string][]func(*faultproxy.Config){"at peace": nil, "cut": {breaking(3, 15_000)}} {
 		t.Run(name, func(t *testing.T) {
 			relay := startProgram(t, "-dev", "-plain", "127.0.0.1:0", "-admin", "off", "-set", "retry=50ms", "-set", "drain=100ms")
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
 			defer cancel()
 			between := newProxy(t, relay.URL("plain"), set...)
 			out, err := exec.CommandContext(ctx, node, "testdata/resumable/stream.mjs", between.URL(), relay.URL("plain")).CombinedOutput()
@@ -60,7 +60,7 @@ func TestResumableStreamThroughABufferingProxy(t *testing.T) {
 		forward.ServeHTTP(w, r)
 	}))
 	defer between.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "node", "testdata/resumable/stream.mjs", between.URL, between.URL).CombinedOutput()
 	if err != nil || !strings.HasSuffix(string(out), "fine\n") {

@@ -22,7 +22,7 @@ func TestScriptSurvivesFaults(t *testing.T) {
 		t.Skip("node is not installed")
 	}
 	relay := startRelay(t, "-plain", "127.0.0.1:0", "-admin", "127.0.0.1:0", "-set", "access.secret="+storySecret, "-set", "access.public=open/*")
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
 	defer cancel()
 	page := exec.CommandContext(ctx, "node", "--experimental-websocket", "testdata/script/faults.mjs", relay.URL("plain"), relay.URL("admin"))
 	page.Env = append(os.Environ(), "SECRET="+storySecret)

@@ -96,7 +96,7 @@ func TestScriptKeys(t *testing.T) {
 		t.Skip("node is not installed")
 	}
 	relay := startRelay(t, "-dev", "-plain", "127.0.0.1:0", "-set", "topics.keys=10000", "-set", "topics.bytes=8MiB")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, "node", "testdata/script/keys.mjs", relay.URL("plain")).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -112,7 +112,7 @@ func TestScriptOptions(t *testing.T) {
 		t.Skip("node is not installed")
 	}
 	relay := startRelay(t, "-plain", "127.0.0.1:0", "-set", "access.secret="+storySecret, "-set", "access.public=open/*")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
 	defer cancel()
 	page := exec.CommandContext(ctx, "node", "testdata/script/options.mjs", relay.URL("plain"))
 	page.Env = append(os.Environ(), "SECRET="+storySecret)

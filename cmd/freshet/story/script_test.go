@@ -292,7 +292,7 @@ func TestScriptLogsIn(t *testing.T) {
 	if _, err := exec.LookPath("node"); err != nil {
 		t.Skip("node is not installed")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
 	defer cancel()
 	page := exec.CommandContext(ctx, "node", "testdata/script/login.mjs", "../../../relay/script/freshet.js", relay.URL("plain"))
 	page.Env = append(os.Environ(), "SECRET="+storySecret)
