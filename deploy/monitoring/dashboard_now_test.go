@@ -56,6 +56,10 @@ tests:
   - {series: 'freshet_relay_limit_hits_total{job="full", instance="a", limit="subscribers"}', values: 0+60x4}
   - {series: 'freshet_relay_limit_hits_total{job="full", instance="a", limit="connections"}', values: 0+60x4}
   - {series: 'freshet_relay_arrivals_abandoned_total{job="full", instance="a"}', values: 0+60x4}
+
+  - {series: 'freshet_relay_ready{job="one hung up", instance="a"}', values: 1x4}
+  - {series: 'freshet_relay_subscribes_total{job="one hung up", instance="a", answer="live"}', values: 0+5x4}
+  - {series: 'freshet_relay_arrivals_abandoned_total{job="one hung up", instance="a"}', values: 0x3 1}
   promql_expr_test:
 `
 
@@ -73,6 +77,7 @@ func TestStatPanelsShowThePresent(t *testing.T) {
 		{"one dead", "Rejected subscribes", 0},
 		{"restarted", "Rejected subscribes", 0},
 		{"full", "Rejected subscribes", 0.75},
+		{"one hung up", "Rejected subscribes", 0},
 	} {
 		expression := statPanel(t, c.panel).Targets[0].forJob(c.job)
 		text = fmt.Appendf(text, "  - {expr: %q, eval_time: 4m, exp_samples: [{labels: '{}', value: %v}]}\n", expression, c.want)
