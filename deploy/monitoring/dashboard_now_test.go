@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"freshet/deploy/internal/stage"
@@ -88,5 +89,20 @@ func TestStatPanelsShowThePresent(t *testing.T) {
 	}
 	if out, err := exec.Command(promtool, "test", "rules", file).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// The first row has no past, and shows 0 between the bursts of a slow poll.
+func TestThroughputHasGraphs(t *testing.T) {
+	var graphed strings.Builder
+	for _, p := range readPanels(t) {
+		if p.Type == "timeseries" {
+			graphed.WriteString(p.Targets[0].Expr)
+		}
+	}
+	for _, metric := range []string{"freshet_relay_events_total", "freshet_relay_deliveries_total"} {
+		if !strings.Contains(graphed.String(), "(rate("+metric) {
+			t.Errorf("no graph has the average rate of %s", metric)
+		}
 	}
 }
