@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"sync/atomic"
 
 	"github.com/tidwall/gjson"
@@ -17,6 +18,9 @@ type dropReport struct {
 
 // add counts the drops in the receipt of an event or a batch.
 func (d *dropReport) add(receipt []byte) {
+	if !bytes.Contains(receipt, []byte(`"outdated"`)) { // much cheaper than parsing each result
+		return
+	}
 	whole := gjson.ParseBytes(receipt)
 	dropped := whole.Get("results.#(outdated==true)#").Array()
 	if whole.Get("outdated").Bool() {
