@@ -31,7 +31,7 @@ const ownProperties = `
   probed proof proofLeft pulseTime pulsed receive recoveries recovery replica report reportDelay requested
   revision setTimer start stop suspend tell told topics types unconfirmed updateKeys version visibilityChanged
   wall wantsPulses cancelReturn crowdSpread failed returned toSSE tryReturn wait fellBehind caughtUp
-  detectsReplays topicOf`;
+  detectsReplays topicOf needsReplay`;
 const mangleProps = new RegExp(`^(${ownProperties.trim().split(/\s+/).join("|")})$`);
 
 const bundles = {

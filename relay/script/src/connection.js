@@ -2,7 +2,7 @@ import { Ages } from "./ages.js";
 import { loginOf, userOf } from "./claims.js";
 import { restore } from "./delta.js";
 import { parseOrKeep } from "./event.js";
-import { isInSnapshot, topicIndexOf } from "./ids.js";
+import { isInSnapshot, isPastEnd, topicIndexOf } from "./ids.js";
 import { joinKeys } from "./keys.js";
 import { Login } from "./login.js";
 import { NO_RESPONSE, Policy } from "./policy.js";
@@ -149,6 +149,7 @@ export class Connection {
     const isUnique = this.#ages.requested(millisecondsOf(segment), isNext);
     const resumesState = this.#subscription.from === "state" && !!id && !added.length;
     this.#mayCatchUp = resumesState && !segment && !this.#owner.needsEvents();
+    const needsReplay = id ? !isPastEnd(id) : this.#subscription.from !== "live";
     const parameters = {
       catch_up: this.#mayCatchUp && "state",
       move: !segment,
@@ -164,7 +165,7 @@ export class Connection {
         probe(request, this.#detourProbe.signal).catch(() => {});
       }
       this.#link = open(
-        { ...request, isDetour },
+        { ...request, isDetour, needsReplay },
         {
           receive: (blocks, headers) => this.#receive(blocks, bases, headers),
           end: (outcome) => this.#end(outcome, id),

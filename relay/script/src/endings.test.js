@@ -126,3 +126,20 @@ for (const [name, respond, want] of [
     assert.deepEqual(statuses, [want]);
   });
 }
+
+// A full relay responds 503 to the JSON request. Without the WebSocket's cookies, it can get another plan's state.
+for (const [name, topics, options, requests, want] of [
+  ["wants only new events", "t", {}, 0, "ended"],
+  ["has seen the end", "t", { from: "state", after: "a-2~end" }, 0, "ended"],
+  ["has seen all ends", ["a", "b"], { after: "1.a-2~end,b-1~end~k1" }, 0, "ended"],
+  ["has seen one of two ends", ["a", "b"], { after: "0.a-2~end,b-1" }, 1, "waiting"],
+  ["resumes before the end", "t", { after: "a-1" }, 1, "waiting"],
+]) {
+  test(`an end without any message, for a client that ${name}`, async (t) => {
+    const fetch = t.mock.method(globalThis, "fetch", async () => Response.json({ status: 503 }, { status: 503 }));
+    const { statuses, close } = await start(t, topics, options);
+    await close(1000, "the topic has ended");
+    assert.deepEqual(statuses, [want]);
+    assert.equal(fetch.mock.callCount(), requests);
+  });
+}

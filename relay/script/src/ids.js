@@ -26,6 +26,14 @@ export function isInSnapshot(id) {
 }
 
 /**
+ * Reports whether an id is past the end of each of its topics.
+ * @param {string} id
+ */
+export function isPastEnd(id) {
+  return id.split(",").every((part) => part.includes("~end"));
+}
+
+/**
  * Returns what an id says about one topic.
  * @param {string} id
  * @param {number} index of the topic

@@ -66,6 +66,8 @@ export interface Request {
   withCredentials?: boolean;
   /** It stands in for SSE, so nobody needs to know why it fails. */
   isDetour?: boolean;
+  /** It asks for values or past events, so even an ended topic has messages for it. */
+  needsReplay?: boolean;
 }
 
 export interface Receiver {

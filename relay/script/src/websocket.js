@@ -39,8 +39,8 @@ export function openWebSocket(request, receiver) {
   async function closed({ code, reason = "" }) {
     socket.onclose = null;
     if (isClosed) return;
-    // Firefox can drop messages that precede a close. So if none has come, a JSON request checks the
-    // end. Otherwise the subscription ends only with freshet.end, as over SSE.
+    // Firefox can drop messages that precede a close. So if none has come, a JSON request may have to
+    // check the end. Otherwise the subscription ends only with freshet.end, as over SSE.
     const hasOnlyEnd = code === NORMAL_CLOSURE && reason === "the topic has ended" && !hasMessages;
     if (hasOnlyEnd) return end({ kind: (await mayHaveEvents(request)) ? "closed" : "ended" });
     // A client without an Origin, which no browser is, gets a refusal as a status that it cannot see.
@@ -134,6 +134,7 @@ async function askOverHTTP(request) {
  * @param {Request} request
  */
 async function mayHaveEvents(request) {
+  if (!request.needsReplay) return false;
   const stop = new AbortController();
   const timer = setTimeout(() => stop.abort(), END_CHECK_TIMEOUT);
   try {
