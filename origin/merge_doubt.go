@@ -122,8 +122,8 @@ func (b *bases) setWithheld(t *baseTable, key string, value *withheldValue) {
 	b.bytes += all.bytes - before
 }
 
-// dropWithheldExcept drops the withheld patches of the keys that a feed no longer subscribes to. A key
-// that the state lacks gets no removal, so its base goes too.
+// dropWithheldExcept drops the withheld patches of the keys that a feed no longer subscribes to. Their
+// bases stay outdated, or a patch after the next subscription would pass for a whole value.
 func (b *bases) dropWithheldExcept(topic string, subscribed []string) {
 	t := b.tables[topic]
 	if t == nil || len(t.withheld.byKey) == 0 {
@@ -135,9 +135,6 @@ func (b *bases) dropWithheldExcept(topic string, subscribed []string) {
 	}
 	for key := range released {
 		b.setWithheld(t, key, nil)
-		if old, _ := t.Get(key); old.Data == nil {
-			b.removed(topic, key)
-		}
 	}
 }
 

@@ -345,21 +345,27 @@ func TestKeyThatFallsQuietKeepsItsPlaceThroughRenewals(t *testing.T) {
 	})
 }
 
+// newPatchingMarketStage has a feed whose provider sends only the outputs that are given to send.
+func newPatchingMarketStage(t *testing.T) (s *stage, send func(outputs ...string)) {
+	m := newMarket(habits{NoFirstValue: true}, 500)
+	s = newMarketStage(t, m, `{name: all, url: "ws://market/all", topic: quotes, transform: ".[] # merge",
+		demand: {subscribe: "{add: .}", unsubscribe: "{drop: .}", allow: "[A-Z]+", always: [A], max_keys: 10}}`)
+	send = func(outputs ...string) {
+		time.Sleep(time.Second)
+		m.locked(func() {
+			for session := range m.sessions {
+				session.outbox <- list(outputs...)
+			}
+		})
+		time.Sleep(100 * time.Millisecond)
+	}
+	return s, send
+}
+
 func TestWithheldPatchesEndWithTheirSubscription(t *testing.T) {
 	for _, isReleased := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			m := newMarket(habits{NoFirstValue: true}, 500)
-			s := newMarketStage(t, m, `{name: all, url: "ws://market/all", topic: quotes, transform: ".[] # merge",
-				demand: {subscribe: "{add: .}", unsubscribe: "{drop: .}", allow: "[A-Z]+", always: [A], max_keys: 10}}`)
-			send := func(outputs ...string) {
-				time.Sleep(time.Second)
-				m.locked(func() {
-					for session := range m.sessions {
-						session.outbox <- list(outputs...)
-					}
-				})
-				time.Sleep(100 * time.Millisecond)
-			}
+			s, send := newPatchingMarketStage(t)
 			send(whole("A", `{"ask":2,"bid":1}`), `{"gap":true}`)
 			leave := s.watch(1, "NEW")
 			send(patch("NEW", `{"bid":7}`))
@@ -373,6 +379,28 @@ func TestWithheldPatchesEndWithTheirSubscription(t *testing.T) {
 			time.Sleep(2 * time.Minute)
 			send(whole("A", `{"ask":4,"bid":3}`))
 			s.WantState("quotes", want...)
+		})
+	}
+}
+
+func TestKeyWithWithheldPatchesStillNeedsAWholeValueWhenWantedAgain(t *testing.T) {
+	recovery, change := whole("A", `{"ask":4,"bid":3}`), patch("NEW", `{"bid":8}`)
+	for _, messages := range [][]string{{change, recovery}, {recovery, change}} {
+		synctest.Test(t, func(t *testing.T) {
+			s, send := newPatchingMarketStage(t)
+			send(whole("A", `{"ask":2,"bid":1}`), `{"gap":true}`)
+			leave := s.watch(1, "NEW")
+			send(patch("NEW", `{"ask":7}`))
+			leave()
+			time.Sleep(2 * time.Minute)
+
+			s.watch(1, "NEW")
+			for _, message := range messages {
+				send(message)
+			}
+			s.WantState("quotes", "partial", `{"ask":4,"bid":3}`, `{"bid":8}`)
+			send(whole("NEW", `{"ask":9,"bid":8}`))
+			s.WantState("quotes", `{"ask":4,"bid":3}`, `{"ask":9,"bid":8}`)
 		})
 	}
 }
