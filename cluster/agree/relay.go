@@ -107,7 +107,7 @@ type Relay struct {
 	isDerived       func(name string) bool           // see SetDerived; nil: no log is
 	isViewOutput    func(name string) bool           // see SetViewOutputs; nil: no log is
 
-	droppedEvents, unchangedSnapshots dropBudget
+	droppedEvents, unchangedSnapshots, unversionedSnapshots dropBudget
 
 	unrecorded []string                                // topics with news for the history on the disk
 	gapEvent   func(log string, after Position) []byte // see SetGapEvent

@@ -126,11 +126,25 @@ func TestKeyOfUnchangedSnapshotIsTakenWithVersions(t *testing.T) {
 }
 
 func TestSnapshotsWithoutVersionsLeaveRoomForOthers(t *testing.T) {
+	s := newScenario(t, "ab", fewKeys)
+	s.publish("b", "a=1")
+	s.snapshot("b", "first", "a=1")
+	for name, r := range s.relays {
+		if r.unchangedSnapshots != (dropBudget{}) || r.droppedEvents != (dropBudget{}) {
+			t.Errorf("%s has used a budget of the topics with versions", name)
+		}
+		if got, want := r.unversionedSnapshots.left, mostUnversionedSnapshots-1; got != want {
+			t.Errorf("%s has room for %d more snapshots, want %d", name, got, want)
+		}
+	}
+}
+
+func TestSnapshotsWithoutVersionsAreBounded(t *testing.T) {
 	for want, s := range map[int]*scenario{1: newScenario(t, "ab", fewKeys), 2: newScenario(t, "ab", byVersion)} {
 		s.publish("b", "a=1")
 		s.snapshot("b", "first", "a=1")
 		for _, r := range s.relays {
-			r.unchangedSnapshots.left = reservedForVersions
+			r.unversionedSnapshots.left = 0
 		}
 		s.snapshot("b", "second", "a=1")
 		for _, name := range s.names {
