@@ -97,9 +97,10 @@ func (w *withheldValue) bytes() int {
 
 // withheldValues has those of one topic.
 type withheldValues struct {
-	byKey map[string]*withheldValue
-	due   map[string]bool // the keys that publishWithheld must publish
-	bytes int
+	byKey    map[string]*withheldValue
+	due      map[string]bool // the keys that publishWithheld must publish
+	released map[string]bool // the unsubscribed keys whose values were dropped
+	bytes    int
 }
 
 // setWithheld replaces a key's withheld value; nil drops it.
@@ -115,6 +116,7 @@ func (b *bases) setWithheld(t *baseTable, key string, value *withheldValue) {
 	} else {
 		if all.byKey == nil {
 			all.byKey, all.due = map[string]*withheldValue{}, map[string]bool{}
+			all.released = map[string]bool{}
 		}
 		all.byKey[key] = value
 		all.bytes += value.bytes()
@@ -123,19 +125,37 @@ func (b *bases) setWithheld(t *baseTable, key string, value *withheldValue) {
 }
 
 // dropWithheldExcept drops the withheld patches of the keys that a feed no longer subscribes to. Their
-// bases stay outdated, or a patch after the next subscription would pass for a whole value.
+// bases stay outdated while the gap lasts, or a patch after the next subscription would pass for a whole value.
 func (b *bases) dropWithheldExcept(topic string, subscribed []string) {
 	t := b.tables[topic]
-	if t == nil || len(t.withheld.byKey) == 0 {
+	if t == nil || len(t.withheld.byKey)+len(t.withheld.released) == 0 {
 		return
 	}
-	released := maps.Clone(t.withheld.byKey)
+	if !t.doubtsUnknownKeys() {
+		b.forgetReleased(t)
+	}
+	released := t.withheld.released
+	for key := range t.withheld.byKey {
+		released[key] = true
+	}
 	for _, key := range subscribed {
 		delete(released, key)
 	}
-	for key := range released {
-		b.setWithheld(t, key, nil)
+	for key := range t.withheld.byKey {
+		if released[key] {
+			b.setWithheld(t, key, nil)
+		}
 	}
+}
+
+// forgetReleased makes the released keys new again. A key that the state lacks gets no removal, which would do that.
+func (b *bases) forgetReleased(t *baseTable) {
+	for key := range t.withheld.released {
+		if old, _ := t.Get(key); old.Data == nil {
+			b.removed(t.topic, key)
+		}
+	}
+	clear(t.withheld.released)
 }
 
 // touch has publishWithheld look at a table.

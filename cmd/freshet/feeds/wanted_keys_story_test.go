@@ -404,3 +404,21 @@ func TestKeyWithWithheldPatchesStillNeedsAWholeValueWhenWantedAgain(t *testing.T
 		})
 	}
 }
+
+// A transform may label every message as a patch, also the full value that begins a subscription.
+func TestKeyGivenUpDuringAGapIsNewAfterIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, send := newPatchingMarketStage(t)
+		send(whole("A", `{"ask":2,"bid":1}`), `{"gap":true}`)
+		leave := s.watch(1, "NEW")
+		send(patch("NEW", `{"ask":7,"bid":6}`))
+		leave()
+		time.Sleep(2 * time.Minute)
+		send(whole("A", `{"ask":4,"bid":3}`))
+		time.Sleep(time.Minute)
+
+		s.watch(1, "NEW")
+		send(patch("NEW", `{"ask":9,"bid":8}`))
+		s.WantState("quotes", `{"ask":4,"bid":3}`, `{"ask":9,"bid":8}`)
+	})
+}
