@@ -149,7 +149,7 @@ export class Connection {
     const isUnique = this.#ages.requested(millisecondsOf(segment), isNext);
     const resumesState = this.#subscription.from === "state" && !!id && !added.length;
     this.#mayCatchUp = resumesState && !segment && !this.#owner.needsEvents();
-    const needsReplay = id ? !isPastEnd(id) : this.#subscription.from !== "live";
+    const needsReplay = !isPastEnd(id ?? "", this.#subscription);
     const parameters = {
       catch_up: this.#mayCatchUp && "state",
       move: !segment,

@@ -133,6 +133,10 @@ for (const [name, topics, options, requests, want] of [
   ["has seen the end", "t", { from: "state", after: "a-2~end" }, 0, "ended"],
   ["has seen all ends", ["a", "b"], { after: "1.a-2~end,b-1~end~k1" }, 0, "ended"],
   ["has seen one of two ends", ["a", "b"], { after: "0.a-2~end,b-1" }, 1, "waiting"],
+  ["came after one end and has seen the other", ["a", "b"], { after: "1.,b-1~end" }, 0, "ended"],
+  ["has done so with limited keys", ["a", "b"], { after: "0.a-2~end,~k1" }, 0, "ended"],
+  ["wants the state of a further topic", ["a", "b"], { from: "state", after: "a-2~end" }, 1, "waiting"],
+  ["has a source's id that resembles an end", "t", { after: "q-1~endzone" }, 1, "waiting"],
   ["resumes before the end", "t", { after: "a-1" }, 1, "waiting"],
 ]) {
   test(`an end without any message, for a client that ${name}`, async (t) => {

@@ -26,11 +26,16 @@ export function isInSnapshot(id) {
 }
 
 /**
- * Reports whether an id is past the end of each of its topics.
- * @param {string} id
+ * Reports whether a subscription gets no message if all its topics have ended.
+ * @param {string} id "" if it has none
+ * @param {{ topics: string[], from: string }} subscription
  */
-export function isPastEnd(id) {
-  return id.split(",").every((part) => part.includes("~end"));
+export function isPastEnd(id, { topics, from }) {
+  const places = id.replace(/^\d+\.|~k\w+$/g, ""); // without the topic's index and the mark of limited keys
+  return topics.every((_, index) => {
+    const place = partOf(places, index, topics.length);
+    return place ? /-\w+~end$/.test(place) : from === "live";
+  });
 }
 
 /**
