@@ -51,7 +51,10 @@ func (w *watchdog) add(e event) {
 			maps.DeleteFunc(w.running, func(n testName, _ bool) bool { return n.pkg == e.Package })
 		}
 	default:
-		return // output is no progress: a test can log while it hangs
+		if !result.MatchString(e.Output) {
+			return // other output is no progress: a test can log while it hangs
+		}
+		delete(w.running, name)
 	}
 	w.timer.Reset(w.limit)
 }

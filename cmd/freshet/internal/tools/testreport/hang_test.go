@@ -2,6 +2,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,4 +44,33 @@ func TestWatchdogNamesOnlyWhatHangs(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
+}
+
+// Beside a parallel test that hangs, "go test" holds back the last result, and adds the stacks to that test's output.
+func TestHangAfterAnotherTestHasPassed(t *testing.T) {
+	var out strings.Builder
+	var running []string
+	r := newReport(&out, false)
+	w := newWatchdog(hangLimit, func(names []string) { running = names })
+	defer w.stop()
+	add := func(action, test, output string) {
+		e := event{Action: action, Package: "p", Test: test, Output: output}
+		w.add(e)
+		r.add(e)
+	}
+
+	add("run", "TestHangs", "")
+	add("run", "TestPasses", "")
+	add("output", "TestPasses", "--- PASS: TestPasses (0.00s)\n")
+	w.expire()
+	if want := []string{"p TestHangs"}; !slices.Equal(running, want) {
+		t.Errorf("got %q, want %q", running, want)
+	}
+
+	add("output", "TestPasses", "SIGQUIT: quit\n")
+	add("pass", "TestPasses", "")
+	add("fail", "", "")
+	if got, want := out.String(), "SIGQUIT: quit\n"; got != want {
+		t.Errorf("printed %q, want %q", got, want)
+	}
 }

@@ -84,6 +84,10 @@ func (r *report) read(events io.Reader, observe func(event)) error {
 // progress matches the lines with which a verbose run says which test is running.
 var progress = regexp.MustCompile(`^=== (RUN|PAUSE|CONT|NAME) `)
 
+// result matches the line with a test's result. Its event comes only when the package's next test starts or ends,
+// and all output until then is attributed to the test that has ended.
+var result = regexp.MustCompile(`^--- (PASS|FAIL|SKIP): `)
+
 func (r *report) add(e event) {
 	switch e.Action {
 	case "build-output":
@@ -109,6 +113,10 @@ func (r *report) add(e event) {
 func (r *report) endTest(e event) {
 	output := r.pending[e.Package][e.Test]
 	delete(r.pending[e.Package], e.Test)
+	if i := slices.IndexFunc(output, result.MatchString); i >= 0 && e.Action != "fail" {
+		// What follows can be the stacks of another test, which hangs.
+		r.pending[e.Package][""] = append(r.pending[e.Package][""], output[i+1:]...)
+	}
 	r.ended[e.Test] = true
 	name := e.Package + " " + e.Test
 	switch e.Action {
