@@ -96,7 +96,7 @@ type gamesStage struct {
 	watchers []*watcher // of games/0, games/1 and so on
 }
 
-func newGamesStage(t *testing.T, topics, events int) *gamesStage {
+func newGamesStage(t *testing.T, topics, events int, set ...func(*watcher)) *gamesStage {
 	t.Helper()
 	s := &gamesStage{t: t, server: startNATS(t)}
 	at, err := child.FreeAddresses(4 * 3)
@@ -118,7 +118,7 @@ func newGamesStage(t *testing.T, topics, events int) *gamesStage {
 				}
 			}
 			return s.relays[0].url
-		}))
+		}, set...))
 	}
 	for _, w := range s.watchers {
 		w.awaitLive()
@@ -146,7 +146,7 @@ func (s *gamesStage) reader(but *chaosRelay) (found *chaosRelay) {
 // its topic once, in order, under the id that it has in the stream.
 func TestClusterReadsJetStream(t *testing.T) {
 	const records, topics = 100_000, 10
-	s := newGamesStage(t, topics, records/topics)
+	s := newGamesStage(t, topics, records/topics, ofFloodedFeed)
 	first := s.reader(nil)
 	began := time.Now()
 	published := make(chan error, 1)

@@ -19,6 +19,9 @@ const (
 // ofTemplate is for the watcher of a template's topic.
 func ofTemplate(w *watcher) { w.notice = templateNotice }
 
+// ofFloodedFeed is for the watcher of a feed that can fall behind on a slow machine.
+func ofFloodedFeed(w *watcher) { w.notice = lateNotice }
+
 // takeSource writes down a freshet.source. One that reports a shorter outage, or changes nothing, is a complaint.
 // The caller holds mu.
 func (w *watcher) takeSource(e sse.Event) {
