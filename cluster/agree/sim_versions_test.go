@@ -61,6 +61,23 @@ func (c *checker) wasOutdated(topic string, e Entry) bool {
 			return true
 		}
 	}
+	return c.showsHigherVersion(topic, e)
+}
+
+// showsHigherVersion looks at the logs themselves, since the checker may not have noted the current step's writes.
+func (c *checker) showsHigherVersion(topic string, e Entry) bool {
+	key, _ := parseValue(e.Body)
+	for _, n := range c.w.nodes {
+		t := n.topicOf(topic)
+		if t == nil || t.own == nil || key == "" {
+			continue
+		}
+		for _, shown := range t.log.after(t.log.base, t.log.visible) {
+			if other, _ := parseValue(shown.Body); other == key && c.versionOf(shown) > c.versionOf(e) {
+				return true
+			}
+		}
+	}
 	return false
 }
 
