@@ -255,3 +255,24 @@ func TestKnownFaultLateCopyRepeatsTheEventsOfALostBranch(t *testing.T) {
 	s.want("those at c, after one event of the merged log", s.resume("c", midway), "k=two k=two")
 	s.want("those at a", s.resume("a", midway), "k=two k=seen k=two")
 }
+
+// "During and after a partition": "A value expired on both sides".
+func TestKnownFaultViewerEndsOnTheOtherSidesExpiry(t *testing.T) {
+	rule := roomyRing
+	rule.KeyTTL = time.Minute
+	s := newScenario(t, "abcde", rule)
+	s.publish("c", "k=old")
+	s.split("ab", "cde")
+	s.pass(rule.KeyTTL)
+	s.publish("a", "k=new")
+	s.want("the viewer's events at a", s.tailOf("a", 0), "k=old -k=old k=new")
+	s.publish("c", "one two three")
+	s.want("the events at c", s.tailOf("c", 0), "k=old -k=old one two three")
+
+	// The viewer moves to c, where it gets the removal again.
+	s.want("the viewer's events at c", s.resume("c", s.head("a")), "k=old one two three")
+	place := s.head("c") + "~" + s.head("a")
+	s.split("abcde")
+	s.want("the merged events", s.tailOf("c", 0), "k=old -k=old one two three k=new")
+	s.want("the viewer's events after the merge", s.resume("c", place), "")
+}
