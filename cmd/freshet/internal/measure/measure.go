@@ -9,9 +9,7 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"runtime"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -71,17 +69,6 @@ func Parallel(n, workers int, f func(i int) error) error {
 	}
 	group.Wait()
 	return cmp.Or(errs...)
-}
-
-// ProcField returns the value of the first line "name: value" in a file below /proc, if any.
-func ProcField(file, name string) string {
-	text, _ := os.ReadFile("/proc/" + file)
-	for line := range strings.Lines(string(text)) {
-		if key, value, _ := strings.Cut(line, ":"); strings.TrimSpace(key) == name {
-			return strings.TrimSpace(value)
-		}
-	}
-	return ""
 }
 
 // Memory returns a size in bytes from a file of /proc/PID, such as VmRSS in status.

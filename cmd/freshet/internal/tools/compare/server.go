@@ -14,7 +14,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -116,7 +115,7 @@ func startGroup(ctx context.Context, cmd *exec.Cmd, ready func(pid int) bool) (*
 		s.stop()
 		return nil, err
 	}
-	s.pids = append(childrenOf(pid), pid)
+	s.pids = append(measure.ChildrenOf(pid), pid)
 	return s, nil
 }
 
@@ -156,7 +155,7 @@ func nchan(module string) contender {
 			if err := errors.Join(copyModule(dir, module), writeNginxConfig(dir, workers, public, plain, redis)); err != nil {
 				return nil, err
 			}
-			forked := func(master int) bool { return len(childrenOf(master)) >= workers } // it listens before it forks
+			forked := func(master int) bool { return len(measure.ChildrenOf(master)) >= workers } // it listens before it forks
 			node, err := startGroup(ctx, exec.Command("nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr"), forked)
 			if err != nil {
 				return nil, err
@@ -200,17 +199,6 @@ func writeNginxConfig(dir string, workers int, public, plain, redis string) erro
 		"{connections}", fmt.Sprint(min(files.Max, 20_000)), // preallocated, so not generous
 	).Replace(withRedis(nginxConfig, redis))
 	return os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(config), 0o600)
-}
-
-func childrenOf(parent int) (pids []int) {
-	entries, _ := os.ReadDir("/proc")
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err == nil && measure.ProcField(entry.Name()+"/status", "PPid") == strconv.Itoa(parent) {
-			pids = append(pids, pid)
-		}
-	}
-	return pids
 }
 
 // residentMiB sums proportional set sizes, so that pages shared by nginx's workers count once.

@@ -1,16 +1,14 @@
 package main
 
 import (
-	"bytes"
-	"fmt"
 	"maps"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
+
+	"freshet/cmd/freshet/internal/measure"
 )
 
 // hangLimit is over three times what the longest test takes on two busy cores.
@@ -76,16 +74,7 @@ func (w *watchdog) expire() {
 // quitChildren makes the test binaries that a go command has started print their stacks and exit.
 // Without /proc it does nothing, and they run until their -timeout.
 func quitChildren(parent int) {
-	parentLine := fmt.Appendf(nil, "\nPPid:\t%d\n", parent)
-	entries, _ := os.ReadDir("/proc")
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil {
-			continue
-		}
-		status, err := os.ReadFile("/proc/" + entry.Name() + "/status")
-		if err == nil && bytes.Contains(status, parentLine) {
-			_ = syscall.Kill(pid, syscall.SIGQUIT) // it may have ended meanwhile
-		}
+	for _, pid := range measure.ChildrenOf(parent) {
+		_ = syscall.Kill(pid, syscall.SIGQUIT) // it may have ended meanwhile
 	}
 }

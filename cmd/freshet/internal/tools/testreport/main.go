@@ -5,7 +5,8 @@
 // It prints a line for each package as that ends, and the output of each test that fails. It ends with
 // the skipped tests and their messages, and the totals. The Makefile runs the tests through it.
 //
-// If no test starts or ends for 20 minutes, it names those that are running, and on Linux stops them with their stacks.
+// If no test starts or ends for 20 minutes, it names those that are running.
+// On Linux it also stops them, and prints their stack traces.
 package main
 
 import (

@@ -60,7 +60,7 @@ func (r *report) summarize() {
 	}
 }
 
-// read takes events until they end, and shows each to observe. A line that is no event is printed as it is.
+// read takes events until they end, and passes each to observe. A line that is no event is printed as it is.
 func (r *report) read(events io.Reader, observe func(event)) error {
 	lines := bufio.NewReader(events)
 	for {
