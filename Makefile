@@ -318,8 +318,8 @@ $(BIN)/centrifugo:
 	@echo "building Centrifugo, which takes about five minutes"
 	@GOBIN="$$PWD/$(BIN)" CGO_ENABLED=0 go install -trimpath $(CENTRIFUGO)
 
-# The last release, 0.11.0. A source archive lacks its commit, and then compares without it.
-LAST_RELEASE := 618ebbf6
+# The last release, 0.12.0. A source archive lacks its commit, and then compares without it.
+LAST_RELEASE := ec506c7b
 $(BIN)/freshet-release: Makefile
 	@if git cat-file -e '$(LAST_RELEASE)^{commit}' 2>/dev/null; then \
 		source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $(LAST_RELEASE) | tar -x -C "$$source" && \

@@ -11,7 +11,7 @@ import (
 )
 
 // previousRelease is the commit of the last release.
-const previousRelease = "618ebbf6"
+const previousRelease = "ec506c7b"
 
 func TestOperations(t *testing.T) {
 	n := newNamespace(t)

@@ -7,7 +7,7 @@ import (
 )
 
 // release is the number of this source. deploy/dist/pack reads it for the packages and the chart.
-var release = "0.12.0"
+var release = "0.13.0"
 
 // Version returns the number of the release, such as "1.2.3".
 func Version() string { return release }

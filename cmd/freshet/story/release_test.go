@@ -43,6 +43,7 @@ var releases = []release{
 	newRelease("0.9.0", "ddd25ebf"),
 	newRelease("0.10.0", "03e19533"),
 	newRelease("0.11.0", "618ebbf6"),
+	newRelease("0.12.0", "ec506c7b"),
 }
 
 func newRelease(number, commit string) release {
