@@ -3,6 +3,7 @@ package relay
 import (
 	"freshet/relay/access"
 	"freshet/relay/h3"
+	"freshet/relay/internal/quicpolicy"
 	"freshet/relay/netloop"
 )
 
@@ -17,6 +18,8 @@ type handshakingEngine interface {
 var (
 	_ handshakingEngine = (*netloop.Engine)(nil)
 	_ handshakingEngine = (*h3.Server)(nil)
+
+	_ quicpolicy.Inviter = lossInviter{}
 
 	_ interface{ Replaced() bool } = (*access.Grant)(nil) // as a topic.Login
 )

@@ -5,7 +5,7 @@
 //	socket ──octets──▶ Conn.Receive ──▶ Handler.Request, Data, Trailers, Reset, Writable
 //	                       │
 //	                       ▼ what the protocol demands
-//	socket ◀──────── Conn.Output   (SETTINGS, acknowledgements, WINDOW_UPDATE, RST_STREAM, GOAWAY)
+//	socket ◀──────── Conn.Output   (SETTINGS, acknowledgements, WINDOW_UPDATE, RST_STREAM, GOAWAY, ALTSVC)
 //	socket ◀──────── Stream.AppendHeaders, AppendData   (responses)
 //
 // A Conn, its streams and its Scratch belong to one goroutine, an event loop. The package locks nothing,

@@ -63,6 +63,8 @@ type loop struct {
 	leaving  bool          // connections get GOAWAY after their next request
 	draining bool          // new connections get GOAWAY at once
 	stopped  bool
+
+	congestedAt time.Duration // when it last found the network congested, on its clock; 0 = never
 }
 
 const (

@@ -49,7 +49,7 @@ func TestWhoGetsAPlace(t *testing.T) {
 		}
 	}
 	release()
-	if !p.HasRoomFor(late) || p.HasRoomFor(office) {
+	if !p.hasRoomFor(late) || p.hasRoomFor(office) {
 		t.Error("a free place is only for addresses within their share")
 	}
 }
