@@ -36,7 +36,7 @@
 // The connection of a mirror is the exception: its streams send by fair queueing, and its turns shrink to the path's rate (conn_mirror.go).
 //
 // Every few seconds, the loops ask the kernel about a sample of their viewers' sockets. That tells whether the network is congested
-// (congestion.go), and which connections lose packets. Those are invited to HTTP/3, if the Handler is a quicpolicy.Inviter (invite.go).
+// (congestion.go), and which connections lose packets. In a relay, those are invited to HTTP/3 (invite.go).
 //
 // It ends in steps. After [Engine.Leave] clients open nothing new, and streams go on. When the context of [Engine.Run] ends, the listeners
 // are closed, and streams have the time of Options.Drain to end.

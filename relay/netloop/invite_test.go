@@ -146,7 +146,7 @@ func TestLossesOnACongestedNetworkNeverCount(t *testing.T) {
 		}
 		r.rounds(1)
 	}
-	for range 4 {
+	for range 4 { // until the verdict, losses would count
 		fill(0)
 	}
 	if !r.e.IsCongested() {
