@@ -104,8 +104,17 @@ func TestReset(t *testing.T) {
 }
 
 // A relay that joins gets a copy of a topic that is many times as long as a frame, and becomes its standby.
-func TestLargeTopic(t *testing.T) {
-	c := newCluster(t, nil, 0)
+func TestLargeTopic(t *testing.T) { onNetwork(t, 0, copyLargeTopic) }
+
+// In real time, a relay that is starved of CPU counts as hung, and ends its links.
+func TestLargeTopicOverSockets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("depends on real time")
+	}
+	copyLargeTopic(t, newCluster(t, nil, 0))
+}
+
+func copyLargeTopic(t *testing.T, c *testCluster) {
 	large := func(n *Node) { n.Limits.Bytes = 32 << 20 }
 	first := c.add("r1", large)
 	body := append(append([]byte("data: "), bytes.Repeat([]byte("x"), 1<<20)...), '\n')
