@@ -15,6 +15,9 @@ type poller interface {
 	forget(c *conn)
 	// wait calls conn.ready for each change. If there is none it waits until wake, but at most for d; d < 0 = for ever.
 	wait(d time.Duration) error
+	// shortenWait asks that the next wait end as soon as the runtime has polled the network for other goroutines. It does
+	// that only when a processor has nothing to run, so runtime.Gosched would not do.
+	shortenWait()
 	// wake ends the current wait, or the next one. Any goroutine may call it.
 	wake()
 	close() error
@@ -43,6 +46,8 @@ func (p *goPoller) watch(c *conn) error {
 }
 
 func (p *goPoller) forget(*conn) {}
+
+func (p *goPoller) shortenWait() {}
 
 func (p *goPoller) wait(d time.Duration) error {
 	if d == 0 {

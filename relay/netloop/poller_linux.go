@@ -46,6 +46,7 @@ type epoll struct {
 	ask    func(fd uintptr) bool // reports whether to stop waiting; made once, so that wait allocates nothing
 	turns  uint                  // since the loop last slept
 	asked  bool                  // in this wait
+	short  bool                  // see shortenWait
 	alarm  bool                  // a deadline is set on file
 }
 
@@ -91,7 +92,9 @@ func newEpoll() (*epoll, error) {
 		if p.asked = true; p.ready > 0 || p.failed != nil {
 			return true
 		}
-		p.turns = 0
+		if p.turns = 0; p.short {
+			p.wake()
+		}
 		return false
 	}
 	return p, nil
@@ -186,6 +189,8 @@ func (p *epoll) collect() {
 	}
 }
 
+func (p *epoll) shortenWait() { p.short = true }
+
 func (p *epoll) wait(d time.Duration) error {
 	p.ready, p.asked = 0, false
 	p.turns++
@@ -206,6 +211,7 @@ func (p *epoll) wait(d time.Duration) error {
 			p.collect()
 		}
 	}
+	p.short = false
 	for i := range p.events[:p.ready] {
 		e := &p.events[i]
 		if e.Fd == bellEvent {

@@ -37,3 +37,18 @@ func TestLateWakeDoesNotMakeTheLoopSpin(t *testing.T) {
 	<-done
 	p.close()
 }
+
+// Without the shortening, this would hang.
+func TestShortenWaitEndsOneWait(t *testing.T) {
+	p, err := newEpoll()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.close()
+	for range 1000 {
+		p.shortenWait()
+		if err := p.wait(-1); err != nil || p.short {
+			t.Fatalf("wait: %v; the next one is short too: %t", err, p.short)
+		}
+	}
+}

@@ -40,6 +40,7 @@ type noPoller struct{}
 func (noPoller) adopt(net.Conn, *conn) (socket, error) { panic("not used") }
 func (noPoller) watch(*conn) error                     { return nil }
 func (noPoller) forget(*conn)                          {}
+func (noPoller) shortenWait()                          {}
 func (noPoller) wait(time.Duration) error              { return nil }
 func (noPoller) wake()                                 {}
 func (noPoller) close() error                          { return nil }

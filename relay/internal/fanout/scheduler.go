@@ -61,7 +61,6 @@ func (sc *Scheduler[S]) Turn(now time.Duration, budget int) {
 	for len(sc.held) > 0 && sc.held[0].due <= now {
 		sc.beginWalk(heap.Pop(&sc.held).(*Part[S]), now)
 	}
-	isWalking := sc.Busy()
 	for budget > 0 && sc.walking.Len() > 0 {
 		p := sc.walking.Pop()
 		work, more := p.walk(min(budget, TurnMarks/4))
@@ -70,11 +69,15 @@ func (sc *Scheduler[S]) Turn(now time.Duration, budget int) {
 			sc.walking.Push(p)
 		}
 	}
-	sc.sweeps.step(now, isWalking)
+	sc.sweeps.step(now)
 }
 
 // Busy reports whether a walk is under way.
 func (sc *Scheduler[S]) Busy() bool { return sc.walking.Len() > 0 }
+
+// IsBetweenSteps reports whether a sweep could go on at once. The loop need not wait until that is due, if it
+// has another way to let the network's other goroutines run.
+func (sc *Scheduler[S]) IsBetweenSteps() bool { return sc.sweeps.hasMore }
 
 // Held returns how many parts are held back or wait for a sweep, and when the first of them is due.
 func (sc *Scheduler[S]) Held() (parts int, due time.Duration) {

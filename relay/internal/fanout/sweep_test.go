@@ -26,38 +26,99 @@ func sweepRig(n int) (r *rig, f *Fanout[*stream], turn func() (polled int)) {
 	}
 }
 
-func TestSweepsAreSpreadOverLessThanASecond(t *testing.T) {
-	for _, streams := range []int{10, 5000, 20_000} {
+// longestSweep is what package topic promises about pulses.
+const longestSweep = 700 * time.Millisecond
+
+func TestAnIdleLoopSweepsInSmallStepsAndWakesRarely(t *testing.T) {
+	for _, streams := range []int{10, 1000, 5000, 12_000} {
 		r, f, turn := sweepRig(streams)
 		Sweep(f)
-		all := turn()
+		all, wakeUps := turn(), 0
 		for held, due := r.Held(); held > 0; held, due = r.Held() {
+			if !r.IsBetweenSteps() {
+				wakeUps++
+			}
 			r.now = due
 			polled := turn()
-			if all += polled; polled > stepMarks {
+			if all += polled; polled > stepGroups {
 				t.Fatalf("%d streams: a step polled %d", streams, polled)
 			}
 		}
-		if all != streams || r.now < sweepDelay || r.now > sweepDelay+sweepTime {
+		if all != streams || r.now < sweepDelay || r.now > longestSweep {
 			t.Errorf("%d of %d streams were polled in %v", all, streams, r.now)
+		}
+		if most := 2 + max(streams/stepMarks, int(sweepTime/longestSleep)); wakeUps > most {
+			t.Errorf("%d streams: the loop woke %d times, want at most %d", streams, wakeUps, most)
 		}
 	}
 }
 
-func TestASweepYieldsToEventsWhileItHasTime(t *testing.T) {
-	r, f, turn := sweepRig(20)
-	busy := r.fanout(0)
-	r.join(busy)
+func TestASmallSweepEndsEarly(t *testing.T) {
+	r, f, turn := sweepRig(stepGroups)
 	Sweep(f)
+	_, r.now = r.Held()
+	if polled := turn(); polled != stepGroups || r.now > sweepDelay+longestSleep {
+		t.Errorf("%d streams were polled after %v", polled, r.now)
+	}
+}
+
+func TestTheTurnsOfABusyLoopShareASweep(t *testing.T) {
 	for _, c := range []struct {
-		now  time.Duration
-		want int
-	}{{sweepDelay, 0}, {sweepDelay + sweepTime, 20}} {
-		r.now = c.now
-		busy.Wake()
-		if polled := turn(); polled != c.want {
-			t.Errorf("at %v the sweep polled %d streams, want %d", r.now, polled, c.want)
+		streams     int
+		turnEvery   time.Duration
+		largestStep int
+	}{
+		{1000, time.Millisecond, 3},
+		{5000, time.Millisecond, 11},
+		// The sweep would not end in time with small steps.
+		{5000, 20 * time.Millisecond, stepMarks},
+		{20_000, 5 * time.Millisecond, stepMarks},
+	} {
+		r, f, turn := sweepRig(c.streams)
+		busy := r.fanout(0)
+		r.join(busy)
+		Sweep(f)
+		all, largest := 0, 0
+		for ; r.now <= longestSweep+c.turnEvery; r.now += c.turnEvery {
+			busy.Wake()
+			polled := turn()
+			all, largest = all+polled, max(largest, polled)
 		}
+		if all != c.streams || largest > c.largestStep {
+			t.Errorf("%+v: %d streams were polled in time, and %d in one turn", c, all, largest)
+		}
+	}
+}
+
+func TestAStepIsBoundedByStreamsToo(t *testing.T) {
+	const perConn = 100
+	r := newRig()
+	f := r.fanout(0)
+	conns := make([]Groups[*stream], 200)
+	for i := range conns {
+		conns[i].Conn = r
+		for range perConn {
+			r.Follow(new(stream), &conns[i], f.Part(0), nil)
+		}
+	}
+	Sweep(f)
+	marked := 0
+	for held, due := r.Held(); held > 0; held, due = r.Held() {
+		r.now = due
+		r.Turn(r.now, TurnMarks)
+		before := marked
+		marked = 0
+		for i := range conns {
+			if conns[i].First() != nil {
+				marked += perConn
+			}
+		}
+		if marked-before >= stepMarks+perConn {
+			t.Fatalf("a step marked %d streams", marked-before)
+		}
+	}
+	if marked != perConn*len(conns) || r.now > longestSweep {
+		t.Errorf("%d streams were marked in %v", marked, r.now)
 	}
 }
 
