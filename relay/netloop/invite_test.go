@@ -48,7 +48,9 @@ func (r *lossRig) rounds(n int) {
 	for range n {
 		r.pass(congestion.Patience)
 		r.e.congestion.EndRound()
-		r.l.push(sampleSockets{})
+		for part := range sampleSockets(sampleParts) {
+			r.e.sample(part)
+		}
 		r.settle()
 	}
 }

@@ -56,7 +56,7 @@ type loop struct {
 	peers    [16]peerInfo // of connections with recent requests
 	batch    writeBatch
 	count    LoopStats
-	sample   socketSample
+	samples  [sampleParts]socketSample
 	begun    int           // requests, in this turn
 	yielded  time.Duration // when it last let others run, on the loop's clock
 	seen     byte          // by warm
@@ -141,6 +141,9 @@ func (l *loop) work() error {
 			// processor for 10 ms, until the scheduler takes it away.
 			runtime.Gosched()
 			l.yielded = l.elapsed
+		}
+		if l.fanouts.IsBetweenSteps() {
+			l.poll.shortenWait()
 		}
 		err := l.poll.wait(d)
 		if rests {
