@@ -79,13 +79,17 @@ type Census struct {
 // Busiest returns at most so many topics: those with the most subscribers first, and among equals those with the most
 // events.
 func (s *Set) Busiest(most int) []Census {
-	all := []Census{}
-	s.each(func(t *topic) {
+	busiest := []Census{}
+	s.eachInSteps(func(t *topic) {
 		head := t.ring().Head()
-		all = append(all, Census{t.name, t.audience.size(), head.Seq, head.Epoch})
+		c := Census{t.name, t.audience.size(), head.Seq, head.Epoch}
+		if rank, _ := slices.BinarySearchFunc(busiest, c, busierFirst); rank < most {
+			busiest = slices.Insert(busiest[:min(len(busiest), most-1)], rank, c)
+		}
 	})
-	slices.SortFunc(all, func(a, b Census) int {
-		return cmp.Or(cmp.Compare(b.Subscribers, a.Subscribers), cmp.Compare(b.Head, a.Head), cmp.Compare(a.Topic, b.Topic))
-	})
-	return slices.Clip(all[:min(most, len(all))])
+	return slices.Clip(busiest)
+}
+
+func busierFirst(a, b Census) int {
+	return cmp.Or(cmp.Compare(b.Subscribers, a.Subscribers), cmp.Compare(b.Head, a.Head), cmp.Compare(a.Topic, b.Topic))
 }

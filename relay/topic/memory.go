@@ -82,7 +82,7 @@ func (t *topic) trimNext() {
 
 // expire frees unused memory. Unless the Logs do that, it evicts events older than Config.Age.
 func (s *Set) expire(now time.Time) {
-	s.each(func(t *topic) {
+	s.eachInSteps(func(t *topic) {
 		if s.logsEvict() {
 			t.ring().Tidy()
 		} else {

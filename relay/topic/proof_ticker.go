@@ -1,10 +1,8 @@
 package topic
 
 import (
-	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -95,10 +93,6 @@ func (k *proofTicker) schedule(at time.Time) {
 	}
 }
 
-// renewalBatch is how many proofs are renewed with one time, and one question to Config.Logs. Their
-// streams are woken without waiting for the other batches.
-const renewalBatch = 512
-
 // tick renews the proofs that are due.
 func (k *proofTicker) tick() { k.renew(false) }
 
@@ -108,87 +102,16 @@ func (k *proofTicker) renewAll() { k.renew(true) }
 func (k *proofTicker) renew(early bool) {
 	k.mu.Lock()
 	k.due = time.Time{}
-	batches := slices.Collect(slices.Chunk(slices.Clone(k.topics), renewalBatch))
+	topics := slices.Clone(k.topics)
 	k.mu.Unlock()
 
 	// The topics of a mirror can be due at many different times, and each tick visits all of them.
 	earliest := time.Now().Add(behindReview / 4)
-	reviews := make([]time.Time, len(batches))
-	var taken atomic.Int64
-	work := func() {
-		for i := int(taken.Add(1)) - 1; i < len(batches); i = int(taken.Add(1)) - 1 {
-			reviews[i] = renewProofs(batches[i], early)
-		}
-	}
-	var workers sync.WaitGroup
-	for range min(len(batches), runtime.GOMAXPROCS(0)/2) - 1 { // the other processors are for the streams
-		workers.Go(work)
-	}
-	work()
-	workers.Wait()
-
-	var next time.Time
-	for _, at := range reviews {
-		next = sooner(next, at)
-	}
+	next := renewInSteps(topics, early)
 	if !next.IsZero() && next.Before(earliest) {
 		next = earliest
 	}
 	k.schedule(next)
-}
-
-// sooner returns the earlier of two times; zero = never.
-func sooner(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
-
-// renewProofs renews the proofs of a batch that are due, or all if early is set. It returns their next review.
-func renewProofs(batch []*topic, early bool) (next time.Time) {
-	now := newStamp(time.Now())
-	due := slices.DeleteFunc(slices.Clone(batch), func(t *topic) bool {
-		p := t.audience.proof.Load()
-		return p == nil || !early && !p.behind && now.at.Before(p.due)
-	})
-	changes := make([]proofChange, len(due))
-	for i, logsVouch := range askVoucher(due) {
-		changes[i] = due[i].renewProof(now, due[i].vouchesGiven(logsVouch), early)
-	}
-	// Only now, so that a stream of several topics finds all their proofs.
-	for i, t := range due {
-		t.announceProof(changes[i])
-	}
-	for _, t := range batch {
-		next = sooner(next, t.nextReview())
-	}
-	return next
-}
-
-// askVoucher returns for each topic whether Config.Logs vouches for its log.
-func askVoucher(topics []*topic) []bool {
-	if len(topics) == 0 {
-		return nil
-	}
-	logs := make([]string, len(topics))
-	for i, t := range topics {
-		logs[i] = t.logName()
-	}
-	voucher := topics[0].set.logs.voucher
-	if each, ok := voucher.(batchVouchingLogs); ok {
-		return each.VouchesEach(logs)
-	}
-	verdicts := make([]bool, len(logs))
-	for i, log := range logs {
-		verdicts[i] = voucher == nil || voucher.Vouches(log)
-	}
-	return verdicts
-}
-
-type batchVouchingLogs interface {
-	// VouchesEach is vouchingLogs.Vouches for each log, and waits for the lock only once.
-	VouchesEach(logs []string) []bool
 }
 
 // nextReview returns when renewProof should be called; zero = the topic has no proof.
@@ -200,8 +123,8 @@ func (t *topic) nextReview() time.Time {
 	if t.set.hasHandedOver() && !p.behind {
 		return p.expiry()
 	}
-	if soon := time.Now().Add(behindReview); p.behind && soon.Before(p.due) {
-		return soon
+	if p.behind {
+		return sooner(p.due, time.Now().Add(behindReview))
 	}
 	return p.due
 }

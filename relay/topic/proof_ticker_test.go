@@ -17,12 +17,16 @@ import (
 type busyVoucher struct {
 	wait      atomic.Int64 // nanoseconds
 	questions atomic.Int64
+	largest   atomic.Int64 // number of logs in a question
 }
 
 func (v *busyVoucher) Vouches(log string) bool { return v.VouchesEach([]string{log})[0] }
 
 func (v *busyVoucher) VouchesEach(logs []string) []bool {
 	v.questions.Add(1)
+	for seen := v.largest.Load(); seen < int64(len(logs)); seen = v.largest.Load() {
+		v.largest.CompareAndSwap(seen, int64(len(logs)))
+	}
 	time.Sleep(time.Duration(v.wait.Load()))
 	verdicts := make([]bool, len(logs))
 	for i := range verdicts {

@@ -294,9 +294,9 @@ func (s *Set) drop(sh *shard, t *topic) {
 	}
 }
 
-// each calls do with every topic, without holding a lock. A topic can be forgotten meanwhile.
-func (s *Set) each(do func(*topic)) {
-	var found []*topic
+// all returns the topics. Any of them can be forgotten meanwhile.
+func (s *Set) all() []*topic {
+	found := make([]*topic, 0, s.Len())
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
@@ -305,7 +305,12 @@ func (s *Set) each(do func(*topic)) {
 		}
 		sh.mu.Unlock()
 	}
-	for _, t := range found {
+	return found
+}
+
+// each calls do with every topic, without holding a lock.
+func (s *Set) each(do func(*topic)) {
+	for _, t := range s.all() {
 		do(t)
 	}
 }

@@ -25,7 +25,7 @@ func (s *Set) registerSourceMetrics() {
 
 func (s *Set) countWatched(matches func(*topic) bool) (n float64) {
 	leftAfter := time.Now().Add(-pollPause).Unix()
-	s.each(func(t *topic) {
+	s.eachInSteps(func(t *topic) {
 		a := &t.audience
 		a.mu.Lock()
 		isWatched := a.present > 0 || int64(a.leftAt) >= leftAfter
