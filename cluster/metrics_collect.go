@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"freshet/cluster/agree"
 )
 
 // standing is a label: this relay's part in a topic.
@@ -46,7 +44,7 @@ func (s *topicMetrics) Describe(descs chan<- *prometheus.Desc) {
 func (s *topicMetrics) Collect(metrics chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	c, err := ask(ctx, s.node, func() agree.Counts { return s.node.relay.Count() })
+	c, err := s.node.countTopics(ctx)
 	if err != nil {
 		return // the node has stopped, or is too busy
 	}

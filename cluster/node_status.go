@@ -110,10 +110,14 @@ type BranchStatus struct {
 
 // Status describes the cluster as this relay sees it.
 func (n *Node) Status(ctx context.Context) (Status, error) {
+	counts, err := n.countTopics(ctx)
+	if err != nil {
+		return Status{}, err
+	}
 	var lost []rosterEntry
 	s, err := ask(ctx, n, func() Status {
 		lost = n.roster.missing(n.now)
-		return Status{Name: n.Name, Cluster: n.Cluster, Topics: n.relay.Count(), Change: n.changes.latest}
+		return Status{Name: n.Name, Cluster: n.Cluster, Topics: counts, Change: n.changes.latest}
 	})
 	if err != nil {
 		return Status{}, err

@@ -79,8 +79,19 @@ func (r *Relay) KeysRemembered() int { return r.keys }
 
 // Count counts the topics held here. An empty topic cannot lose anything, so it lacks neither owner nor standby.
 func (r *Relay) Count() Counts {
-	c := Counts{Topics: len(r.topics), Backlog: r.turns.waiting}
-	for _, t := range r.list.all {
+	var c Counts
+	r.CountSome(&c, len(r.list.all), len(r.list.all))
+	return c
+}
+
+// CountSome is Count in steps. It adds at most so many topics to c, and returns how many are left for the next
+// call. For the first call, left is math.MaxInt. A topic that is dropped between two calls can make another one count
+// twice, but none is missed that is held throughout.
+func (r *Relay) CountSome(c *Counts, left, most int) int {
+	topics, rest := r.list.some(left, most)
+	c.Topics += len(topics)
+	c.Backlog = r.turns.waiting
+	for _, t := range topics {
 		empty := t.target().head() == 0
 		switch t.role {
 		case owner, sealed:
@@ -107,7 +118,7 @@ func (r *Relay) Count() Counts {
 			}
 		}
 	}
-	return c
+	return rest
 }
 
 // Topics lists the topics held here.

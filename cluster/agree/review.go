@@ -33,6 +33,14 @@ func (l *topicList) remove(t *topic) {
 	l.unreviewed = min(l.unreviewed, last)
 }
 
+// some returns at most so many of the first left topics, and how many are before those. Steps that go from the
+// end to the beginning miss no topic, whatever is removed between them.
+func (l *topicList) some(left, most int) (topics []*topic, rest int) {
+	left = min(left, len(l.all))
+	rest = max(0, left-most)
+	return l.all[rest:left], rest
+}
+
 // reconcileAll follows a change of who is here.
 func (r *Relay) reconcileAll() {
 	r.makeDetours()
