@@ -59,8 +59,12 @@ func (c *conn) read() {
 		switch {
 		case err == nil:
 		case isTemporary(err):
-			if c.phase != closed && c.http2 != nil {
+			switch {
+			case c.phase == closed:
+			case c.http2 != nil:
 				c.afterReceive()
+			case c.secure != nil:
+				slimIfRead(c.secure) // the read has grown a buffer, and a viewer over HTTP/1.1 rarely sends anything
 			}
 			return
 		case c.phase == closed:

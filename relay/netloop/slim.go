@@ -24,6 +24,13 @@ func slim(c *tls.Conn) {
 	}
 }
 
+// slimIfRead is slim, unless a part of a record waits for its rest. That would be copied again for each packet.
+func slimIfRead(c *tls.Conn) {
+	if tlsBuffers.raw >= 0 && (*bytes.Buffer)(unsafe.Add(unsafe.Pointer(c), tlsBuffers.raw)).Len() == 0 {
+		slim(c)
+	}
+}
+
 // tlsBuffers are the offsets of two fields of a tls.Conn: the messages and the records that were read. Negative = there is no such field.
 var tlsBuffers = struct{ hand, raw int }{
 	hand: bufferIn(reflect.TypeFor[tls.Conn](), "hand"),

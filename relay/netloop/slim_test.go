@@ -56,3 +56,53 @@ func TestSlim(t *testing.T) {
 		b.Close()
 	}
 }
+
+// A patientConn has no bytes until the test adds some.
+type patientConn struct {
+	net.Conn
+	in *bytes.Buffer // nil during the handshake
+}
+
+func (c *patientConn) Read(p []byte) (int, error) {
+	switch {
+	case c.in == nil:
+		return c.Conn.Read(p)
+	case c.in.Len() == 0:
+		return 0, errWouldBlock
+	}
+	return c.in.Read(p)
+}
+
+func TestSlimIfReadWaitsForTheEndOfARecord(t *testing.T) {
+	a, b := net.Pipe()
+	defer a.Close()
+	defer b.Close()
+	wire := &patientConn{Conn: b}
+	client, server := tls.Client(a, &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}), tls.Server(wire, testTLS())
+	go func() { _, _ = io.WriteString(client, "a message") }()
+	if err := server.Handshake(); err != nil {
+		t.Fatal(err)
+	}
+	record := make([]byte, 100)
+	n, err := b.Read(record)
+	if err != nil {
+		t.Fatal(err)
+	}
+	raw := (*bytes.Buffer)(unsafe.Add(unsafe.Pointer(server), tlsBuffers.raw))
+	wire.in = new(bytes.Buffer)
+	var got []byte
+	for i := range n {
+		wire.in.WriteByte(record[i])
+		text, err := io.ReadAll(server)
+		if got = append(got, text...); !isTemporary(err) {
+			t.Fatal(err)
+		}
+		slimIfRead(server)
+		if isLast := i == n-1; (raw.Cap() < bytes.MinRead) != isLast {
+			t.Fatalf("after %d of %d bytes the buffer has room for %d", i+1, n, raw.Cap())
+		}
+	}
+	if string(got) != "a message" {
+		t.Errorf("read %q", got)
+	}
+}
