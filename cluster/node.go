@@ -97,6 +97,7 @@ type Node struct {
 	erasures      erasures
 	retention     retention
 	watchdog      watchdog
+	spareAnswers  sync.Pool // channels for one Answer, whose ticket is answered
 
 	mu           sync.Mutex // guards what follows
 	queued       []func()   // calls of the protocol by callers that must not wait, in order

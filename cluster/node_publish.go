@@ -214,13 +214,17 @@ func (n *Node) publish(ctx context.Context, topic string, entries []agree.Entry)
 
 // await has the protocol take a request, and waits for its Answer, and then for the history.
 func (n *Node) await(ctx context.Context, request func(ticket uint64)) (res agree.Result, err error) {
-	answer := make(chan agree.Answer, 1)
+	answer, isSpare := n.spareAnswers.Get().(chan agree.Answer)
+	if !isSpare {
+		answer = make(chan agree.Answer, 1)
+	}
 	ok := n.runOrPost(func() { request(n.issueTickets(1, answer)) })
 	if !ok {
 		return res, ErrClosed
 	}
 	select {
 	case a := <-answer:
+		n.spareAnswers.Put(answer) // only here: a caller that gives up leaves an answer to come
 		if o := a.Result.Outcome; o == agree.Committed || o == agree.Duplicate || o == agree.Ended {
 			n.historyWriter.awaitWrite()
 		}

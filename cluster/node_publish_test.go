@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"freshet/ringbuf"
 )
@@ -46,5 +48,27 @@ func TestPublishKeysFull(t *testing.T) {
 		if fresh, err := commit(0); fresh != 0 || err != nil {
 			t.Errorf("a repeat: %d new events, %v", fresh, err)
 		}
+	})
+}
+
+// The answer to a caller that has given up must reach no later one, and its event keeps its bytes.
+func TestACommitOutlastsItsCaller(t *testing.T) {
+	onNetwork(t, 2, func(t *testing.T, c *testCluster) {
+		r := c.relays[0]
+		r.Open("t")
+		c.net.Delay([]string{"r1"}, []string{"r2"}, 20*time.Millisecond, 0)
+		body := make([]byte, 0, 100)
+		for i := range 40 {
+			givesUp := i%2 == 0
+			ctx, cancel := context.WithTimeout(t.Context(), map[bool]time.Duration{true: time.Millisecond, false: time.Minute}[givesUp])
+			id := fmt.Sprint("e", i)
+			got, _, _, err := r.Commit(ctx, "t", "", 0, []ringbuf.Entry{{ID: id, Body: fmt.Appendf(body, "data: %s\n", id)}})
+			cancel()
+			clear(body[:cap(body)])
+			if givesUp != (err != nil) || err == nil && got != id {
+				t.Errorf("%s has the id %q, and the error %v", id, got, err)
+			}
+		}
+		r.wantOnce(t, "t", 40)
 	})
 }

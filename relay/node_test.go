@@ -91,7 +91,8 @@ func feedInto(r *Relay) *Intake {
 }
 
 // serveAs starts a relay that is the owner of all topics, their standby or a follower, with as many others as that takes.
-func serveAs(t testing.TB, what string, c Config) *servedRelay {
+// Each of wrap can replace a relay's Logs.
+func serveAs(t testing.TB, what string, c Config, wrap ...func(*cluster.Node) Logs) *servedRelay {
 	if testing.Short() {
 		t.Skip("depends on real time")
 	}
@@ -109,6 +110,9 @@ func serveAs(t testing.TB, what string, c Config) *servedRelay {
 			n.Gossip, n.Links = "127.0.0.1:0", "127.0.0.1:0"
 		})
 		own.Logs = n
+		for _, wrapped := range wrap {
+			own.Logs = wrapped(n)
+		}
 		own.Others = func(ctx context.Context, next func(string) (string, bool)) map[string]audience.Answer {
 			return cluster.Ask[audience.Answer](ctx, n, func(relay string) string {
 				after, _ := next(relay)

@@ -400,5 +400,5 @@ func eventually(t testing.TB, what string, holds func() bool) {
 
 // Publish commits one event, as a POST does.
 func (r *Relay) Publish(ctx context.Context, topic, key string, e sse.Event) (Receipt, error) {
-	return r.publishEvent(ctx, topic, key, e, false)
+	return r.publishEvent(ctx, topic, key, e, false, nil)
 }

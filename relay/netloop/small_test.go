@@ -51,6 +51,11 @@ func (m *reflector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "%s %q %q %s host=%q from=%s tls=%t length=%d %q %q",
 			r.Method, r.RequestURI, r.URL, r.Proto, r.Host, host, r.TLS != nil, r.ContentLength, r.Header, body)
 	}
+	// The next request must not show this.
+	for _, values := range r.Header {
+		clear(values)
+	}
+	r.Header["X-Left"], r.Host, r.URL.Path = []string{"over"}, "left", "/over"
 }
 
 func everyPost(*http.Request) bool { return true }
@@ -117,6 +122,13 @@ func FuzzSmallEqualsNetHTTP(f *testing.F) {
 		smallPost("/a", "Content-Length : 0\r\n", "x"), smallPost("/a", "X: a\r\n b\r\n", "x"), smallPost("/a", "X: \x00\r\n", ""),
 		smallPost("/a", "Transfer-Encoding: chunked\r\n", "1\r\nx\r\n0\r\n\r\n"), smallPost("/a", "Transfer-Encoding: identity\r\n", "x"),
 		smallPost("/a", "Connection: Upgrade\r\nUpgrade: h2c\r\n", "x"), smallPost("/a", "Pragma: no-cache\r\n", "x"),
+		smallPost("/a", "Pragma: no-cache\r\nCache-Control: max-age=0\r\n", "x"), smallPost("/a", "Connection: a, Close\r\n", "x"),
+		smallPost("/a", "x-a:1\r\nX-A: \t2 \t\r\nX-b:\r\nX-a: \xff\r\n", "x"), smallPost("/a", ": x\r\n", ""), smallPost("/a", "X\r\n", ""),
+		smallPost("/a", " X: a\r\n", ""), smallPost("/a", "X: a\nY: b\r\n", ""), smallPost("/a", "X: a\rb\r\n", ""),
+		smallPost("/a", strings.Repeat("X: a\r\n", 300), "x"), smallPost("/a", "Trailer: X\r\n", "x"),
+		smallPost("/a b", "", ""), smallPost("/a%2Fb?", "", ""), smallPost("/a#b?c", "", ""), smallPost("/a\n", "", ""),
+		"POST /a HTTP/1.1\r\nHost: relay\r\nContent-Length: +1\r\n\r\nx", "POST /a HTTP/1.1\r\nHost: relay\r\nContent-Length:\r\n\r\n",
+		"POST /a HTTP/1.1\r\nHost: relay\r\nContent-Length: 01\r\n\r\nx", "POST /a HTTP/1.1\r\nHost:\r\n\r\n",
 		"POST /a HTTP/1.1\nHost: relay\n\n", "POST /a HTTP/1.1\r\n\r\n", "POST /a HTTP/1.1\r\nHost: a b\r\n\r\n",
 		"POST /a HTTP/1.1\r\nHost: relay\r\n\r\n", "POST /a HTTP/1.0\r\nHost: relay\r\nConnection: keep-alive\r\n\r\n",
 		"POST /a HTTP/1.2\r\nHost: relay\r\n\r\n", "POST /a HTTP/1.1\r\nHost: relay\r\nContent-Length: -1\r\n\r\n",
@@ -125,7 +137,7 @@ func FuzzSmallEqualsNetHTTP(f *testing.F) {
 		f.Add([]byte(usual+first+usual), uint16(len(usual)+len(first)-1), true)
 	}
 	f.Add([]byte(usual+"PO"), uint16(0), false)
-	with, bypassed := serveReflector(f, &Engine{Small: everyPost})
+	with, bypassed := serveReflector(f, &Engine{Small: everyPost, ReuseRequests: true})
 	without, _ := serveReflector(f, &Engine{})
 	if with.converse(f, true, []byte(usual)); bypassed.small.Load() != 1 {
 		f.Fatal("the usual request did not bypass net/http")
