@@ -15,7 +15,7 @@ import (
 // In these scenarios viewers ask for gzip and pulses, as every page with freshet.js does. nchan and Centrifugo ignore both.
 var browserScenarios = []scenario{
 	{name: "browser-fanout", run: browserFanout, peers: ssePeersAndHTTP3, setup: setup{browser: true}},
-	{name: "browser-post", run: browserPost, peers: ssePeers, setup: setup{browser: true}},
+	{name: "browser-post", run: browserPost, peers: ssePeers, setup: setup{browser: true}, duration: postDuration},
 	{name: "browser-batch", run: browserBatch, peers: onlyRelease, setup: setup{browser: true}},
 	{name: "batch", run: plainBatch, peers: onlyRelease},
 	{name: "every-fanout", run: everyFanout, peers: onlyRelease, setup: setup{browser: true}},

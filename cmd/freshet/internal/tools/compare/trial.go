@@ -19,8 +19,14 @@ import (
 	"freshet/cmd/freshet/internal/measure"
 )
 
-// stallLimit is how long a trial waits without progress.
-const stallLimit = 30 * time.Second
+const (
+	// stallLimit is how long a trial waits without progress.
+	stallLimit = 30 * time.Second
+	// usualDuration is how long a trial publishes, unless its scenario or -duration says otherwise.
+	usualDuration = 3 * time.Second
+	// postDuration holds several of each periodic pause. With just one, chance would decide the p99 latency.
+	postDuration = 9 * time.Second
+)
 
 // A trial is one scenario against one server. Its first error cancels ctx, after which every step
 // returns at once and the samples are discarded; so scenarios need no error handling.
@@ -45,6 +51,7 @@ func runTrial(ctx context.Context, o options, name string, s scenario, c contend
 	if err := writeCertificate(dir, s.setup); err != nil {
 		return nil, err
 	}
+	o.duration = cmp.Or(o.duration, s.duration, usualDuration)
 	t := &trial{options: o, name: name, scenario: s}
 	t.ctx, t.cancel = context.WithCancelCause(ctx)
 	defer t.cancel(nil)
