@@ -77,7 +77,7 @@ func (sc *Scheduler[S]) Busy() bool { return sc.walking.Len() > 0 }
 
 // IsBetweenSteps reports whether a sweep could go on at once. The loop need not wait until that is due, if it
 // has another way to let the network's other goroutines run.
-func (sc *Scheduler[S]) IsBetweenSteps() bool { return sc.sweeps.hasMore }
+func (sc *Scheduler[S]) IsBetweenSteps() bool { return sc.sweeps.owed > 0 }
 
 // Held returns how many parts are held back or wait for a sweep, and when the first of them is due.
 func (sc *Scheduler[S]) Held() (parts int, due time.Duration) {

@@ -9,22 +9,20 @@ import (
 const (
 	// sweepDelay lets the next event of a busy topic wake its streams, which makes the sweep unnecessary.
 	sweepDelay = 100 * time.Millisecond
-	// sweepTime is over how long sweeps are spread after that. With lateAfter, they end within 0.7 s unless the
-	// loop is overloaded.
-	sweepTime = 540 * time.Millisecond
+	// sweepTime is over how long sweeps are spread after that, at most. Two more turns can follow, or more if
+	// the loop is overloaded.
+	sweepTime = 550 * time.Millisecond
 	// stepGroups is how many groups a step marks at most. Each takes a write, and an event that arrives
 	// meanwhile waits for them all.
 	stepGroups = 32
 	// stepMarks is how many streams a step marks at most, and how many groups if the sweeps are late. An idle
-	// loop sleeps until about so many are due. With fewer, waking it would cost more than a tenth of their writes.
+	// loop wakes for so many groups. With fewer, waking it would cost more than a tenth of their writes.
 	stepMarks = 256
-	// longestSleep makes a small sweep end early.
-	longestSleep = 30 * time.Millisecond
-	// stepPause is the longest time between two steps that are both due. In it the loop's processor can
+	// stepPause is the longest time between two steps while groups are owed. In it the loop's processor can
 	// turn to publishers.
 	stepPause = time.Millisecond
-	// lateAfter is by how much the sweeps may fall behind their pace. Then they take larger steps, without pauses.
-	lateAfter = 2 * longestSleep
+	// longestSleep is how long a loop has had no turn when it counts as idle, unless the sweeps need more haste.
+	longestSleep = 20 * time.Millisecond
 )
 
 // Sweep is Wake for something that can wait most of a second. The streams are polled a few at a
@@ -56,14 +54,14 @@ type sweep[S any] struct {
 	groups, watchers int // still to be marked
 }
 
-// sweeps are the sweeps of one loop, which run one after the other at an even pace. Each turn of the loop
-// takes the share that has become due, so a busy loop needs no turns for them.
+// sweeps are the sweeps of one loop, which run one after the other. A busy loop owes an even share of them at
+// each turn, and so needs no turns for them. An idle loop owes stepMarks when it wakes. Both pay in small steps.
 type sweeps[S any] struct {
 	queue    eventloop.Queue[sweep[S]]
 	left     int           // groups and watchers in the queue
-	doneUpTo time.Duration // the time up to which the shares are taken
-	lastStep time.Duration
-	hasMore  bool // the last step has left a part of its share
+	owed     int           // those of them that are due
+	counted  time.Duration // the time up to which owed has the shares
+	lastTurn time.Duration
 }
 
 func (ss *sweeps[S]) add(p *Part[S], now time.Duration) {
@@ -77,36 +75,42 @@ func (ss *sweeps[S]) add(p *Part[S], now time.Duration) {
 
 func (ss *sweeps[S]) first() *sweep[S] { return &ss.queue.Peek(1)[0] }
 
-// pace returns from when the next share counts, and how long a group or watcher may take. The queue must
-// not be empty.
-func (ss *sweeps[S]) pace() (since, each time.Duration) {
-	begins := ss.first().notBefore
-	since = max(begins, ss.doneUpTo)
-	each = (begins + sweepTime - since) / time.Duration(max(1, ss.left))
-	return since, max(1, min(each, longestSleep/stepGroups))
-}
+// deadline returns when all that is left should be marked. The queue must not be empty.
+func (ss *sweeps[S]) deadline() time.Duration { return ss.first().notBefore + sweepTime }
 
-// due returns when an idle loop must wake for a step. The queue must not be empty.
+// isLate reports whether small steps do not keep up. The queue must not be empty.
+func (ss *sweeps[S]) isLate() bool { return ss.owed > 2*stepMarks || ss.lastTurn >= ss.deadline() }
+
+// due returns when the loop must wake for a step. The queue must not be empty.
 func (ss *sweeps[S]) due() time.Duration {
-	since, each := ss.pace()
-	if ss.hasMore {
-		return min(ss.lastStep+stepPause, since+lateAfter)
+	switch {
+	case ss.isLate():
+		return ss.lastTurn
+	case ss.owed > 0:
+		return ss.lastTurn + stepPause
 	}
-	return since + min(longestSleep, each*time.Duration(min(stepMarks, max(1, ss.left))))
+	wakeUpsLeft := time.Duration(2 + ss.left/stepMarks) // one is spare, so that the last is not late
+	sleep := min(longestSleep, (ss.deadline()-ss.lastTurn)/wakeUpsLeft)
+	return max(ss.first().notBefore, ss.lastTurn+sleep)
 }
 
-// step marks the share that is due, or a part of it.
+// step marks some of what is owed. Each turn of the loop calls it.
 func (ss *sweeps[S]) step(now time.Duration) {
-	if ss.queue.Len() == 0 {
+	if !ss.isReady(now) {
+		ss.lastTurn = now
 		return
 	}
-	since, each := ss.pace()
-	share, most := max(0, (now-since)/each), stepGroups
-	if now-since >= lateAfter {
-		most = stepMarks
+	hasSlept := ss.owed == 0 && ss.due() <= now
+	ss.lastTurn = now
+	ss.addShare(now)
+	if hasSlept {
+		ss.owed = max(ss.owed, stepMarks)
 	}
-	allowed := int(min(share, time.Duration(most)))
-	budget := markBudget{groups: allowed, streams: stepMarks}
+	budget := markBudget{groups: min(ss.owed, stepGroups), streams: stepMarks}
+	if ss.isLate() {
+		budget.groups = stepMarks
+	}
+	ss.owed -= budget.groups
 	for budget.remains() && ss.isReady(now) {
 		s := ss.first()
 		before := s.groups + s.watchers
@@ -116,9 +120,23 @@ func (ss *sweeps[S]) step(now time.Duration) {
 			ss.queue.Pop()
 		}
 	}
-	marked := time.Duration(allowed - budget.groups)
-	ss.doneUpTo, ss.lastStep = since+marked*each, now
-	ss.hasMore = marked < share && ss.isReady(now)
+	ss.owed = max(0, min(ss.owed+budget.groups, ss.left))
+	if !ss.isReady(now) {
+		ss.owed = 0
+	}
+}
+
+// addShare adds to owed what an even pace would have marked by now.
+func (ss *sweeps[S]) addShare(now time.Duration) {
+	since := max(ss.first().notBefore, ss.counted)
+	share := ss.left - ss.owed
+	if now < ss.deadline() {
+		share = int(time.Duration(share) * (now - since) / (ss.deadline() - since))
+	}
+	if share > 0 {
+		ss.owed += share
+		ss.counted = now
+	}
 }
 
 // isReady reports whether there is a sweep whose delay is over.

@@ -30,7 +30,7 @@ func sweepRig(n int) (r *rig, f *Fanout[*stream], turn func() (polled int)) {
 const longestSweep = 700 * time.Millisecond
 
 func TestAnIdleLoopSweepsInSmallStepsAndWakesRarely(t *testing.T) {
-	for _, streams := range []int{10, 1000, 5000, 12_000} {
+	for _, streams := range []int{10, 300, 1000, 5000, 12_000} {
 		r, f, turn := sweepRig(streams)
 		Sweep(f)
 		all, wakeUps := turn(), 0
@@ -47,18 +47,21 @@ func TestAnIdleLoopSweepsInSmallStepsAndWakesRarely(t *testing.T) {
 		if all != streams || r.now < sweepDelay || r.now > longestSweep {
 			t.Errorf("%d of %d streams were polled in %v", all, streams, r.now)
 		}
-		if most := 2 + max(streams/stepMarks, int(sweepTime/longestSleep)); wakeUps > most {
+		if most := 1 + streams/stepMarks; wakeUps > most {
 			t.Errorf("%d streams: the loop woke %d times, want at most %d", streams, wakeUps, most)
 		}
 	}
 }
 
-func TestASmallSweepEndsEarly(t *testing.T) {
-	r, f, turn := sweepRig(stepGroups)
+func TestAnIdleLoopEndsASmallSweepEarly(t *testing.T) {
+	r, f, turn := sweepRig(1000)
 	Sweep(f)
-	_, r.now = r.Held()
-	if polled := turn(); polled != stepGroups || r.now > sweepDelay+longestSleep {
-		t.Errorf("%d streams were polled after %v", polled, r.now)
+	for held, due := r.Held(); held > 0; held, due = r.Held() {
+		r.now = due
+		turn()
+	}
+	if r.now > sweepDelay+100*time.Millisecond {
+		t.Errorf("the sweep ended after %v", r.now)
 	}
 }
 
@@ -68,8 +71,9 @@ func TestTheTurnsOfABusyLoopShareASweep(t *testing.T) {
 		turnEvery   time.Duration
 		largestStep int
 	}{
-		{1000, time.Millisecond, 3},
-		{5000, time.Millisecond, 11},
+		// At most three times an even share, since shares are rounded down.
+		{1000, time.Millisecond, 5},
+		{5000, time.Millisecond, 27},
 		// The sweep would not end in time with small steps.
 		{5000, 20 * time.Millisecond, stepMarks},
 		{20_000, 5 * time.Millisecond, stepMarks},
