@@ -12,6 +12,9 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
+// usualFields is how many lines a publisher's header has at most, with those that proxies add.
+const usualFields = 24
+
 var lineEnd = []byte("\r\n")
 
 // A smallRequest is the memory of a small request, which can take the connection's next one too.
@@ -38,8 +41,18 @@ func (r *smallRequest) parse(head []byte) bool {
 	}
 	r.Request = http.Request{Method: http.MethodPost, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: header}
 	requestLine, fieldLines, _ := bytes.Cut(head, lineEnd)
-	return r.parseRequestLine(requestLine) && r.parseFields(fieldLines) && r.takeHost() && r.takeLength() && r.isPlain()
+	if !r.parseRequestLine(requestLine) || !r.parseFields(fieldLines) {
+		return false
+	}
+	if header.Get("Pragma") == "no-cache" && header["Cache-Control"] == nil { // as net/http does (RFC 7234 5.4)
+		header.Set("Cache-Control", "no-cache")
+	}
+	return r.takeHost() && r.takeLength() && r.isPlain()
 }
+
+// isWorthKeeping reports whether an idle connection may hold the memory. It never shrinks, and a stranger could
+// make it a hundred KiB.
+func (r *smallRequest) isWorthKeeping() bool { return len(r.fields) <= usualFields }
 
 func (r *smallRequest) parseRequestLine(line []byte) bool {
 	target, isPost := bytes.CutPrefix(line, []byte("POST "))
@@ -118,6 +131,5 @@ func (r *smallRequest) takeLength() bool {
 // isPlain reports whether net/http's server would do nothing for the request but call the handler.
 func (r *smallRequest) isPlain() bool {
 	closes := httpguts.HeaderValuesContainsToken(r.Header["Connection"], "close")
-	getsCacheControl := r.Header["Pragma"] != nil && r.Header["Cache-Control"] == nil
-	return !closes && !getsCacheControl && r.Header["Expect"] == nil
+	return !closes && r.Header["Expect"] == nil
 }

@@ -48,3 +48,14 @@ func TestAHandlerMayKeepItsRequestUnlessItHasPromised(t *testing.T) {
 		}
 	}
 }
+
+func TestAConnectionKeepsNoLargeHeader(t *testing.T) {
+	requests := make(chan *http.Request, 3)
+	keep := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { requests <- r })
+	s := serve(t, &Engine{Options: push.Options{Handler: keep}, Small: everyPost, ReuseRequests: true})
+	usual := smallPost("/", "Pragma: no-cache\r\n", "")
+	s.converse(t, false, []byte(usual+smallPost("/", strings.Repeat("a:\r\n", usualFields), "")+usual))
+	if first, large, last := <-requests, <-requests, <-requests; large != first || last == large {
+		t.Errorf("the large request has the memory of the first: %t; the last has that of the large one: %t", large == first, last == large)
+	}
+}
