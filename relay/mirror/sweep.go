@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"freshet/relay/internal/spread"
 )
 
 // all returns the replicas, in no order.
@@ -18,7 +20,7 @@ func (m *Mirror) sweep(now time.Time) {
 	var partial, disconnected int64
 	var behind behindTopics
 	replicas := m.all()
-	for _, r := range replicas {
+	for r := range spread.Values(replicas) {
 		keep := time.Second // a refusal
 		r.update(func() {
 			if r.ring == nil {

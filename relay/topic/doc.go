@@ -44,7 +44,7 @@
 // as behind. A pulse states all marks that hold. It clears partial only behind the events that repair the state, and if
 // these may not be enough, behind a new snapshot. Pulses are not in the log, and cost a healthy cluster no message.
 // A process that has handed over renews no proof (Set.HandOver), so its clients move within the bound or are marked.
-// With many topics, the proofs are renewed in steps (spread.go), and each step has its own time.
+// With many topics, the proofs are renewed in steps (proof_renewal.go), and each step has its own time.
 // A pulse leaves the relay up to 0.7 s after its time; the first, and one that reports a change, up to an interval after.
 //
 // # Goroutines and limits

@@ -5,16 +5,18 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"freshet/relay/internal/spread"
 )
 
-// renewalBatch is how many proofs a step renews instead of stepTopics, if the renewal is urgent or late. Each
+// renewalBatch is how many proofs a step renews instead of spread.Step, if the renewal is urgent or late. Each
 // step asks Config.Logs, and on a busy relay the wait for that takes longer than the work.
 const renewalBatch = 512
 
 // A renewal is one pass over the topics that have proofs. Its streams are woken after each step.
 type renewal struct {
-	early  bool // proofs that are not due are renewed too, and without pauses
-	spread spread
+	early    bool // proofs that are not due are renewed too, and without pauses
+	schedule spread.Schedule
 
 	mu      sync.Mutex
 	left    []*topic
@@ -24,7 +26,7 @@ type renewal struct {
 
 // renewInSteps renews the proofs that are due, or all if early is set. It returns their next review.
 func renewInSteps(topics []*topic, early bool) time.Time {
-	r := &renewal{early: early, spread: newSpread(len(topics)), left: topics}
+	r := &renewal{early: early, schedule: spread.Begin(len(topics)), left: topics}
 	var workers sync.WaitGroup
 	for range min(len(topics)/renewalBatch, runtime.GOMAXPROCS(0)/2-1) { // the other processors are for the streams
 		workers.Go(r.work)
@@ -48,8 +50,8 @@ func (r *renewal) work() {
 // find few proofs due.
 func (r *renewal) take() []*topic {
 	r.mu.Lock()
-	hurries := r.early || r.spread.isLate(r.renewed)
-	size := stepTopics
+	hurries := r.early || r.schedule.IsLate(r.renewed)
+	size := spread.Step
 	if hurries {
 		size = renewalBatch
 	}
@@ -59,7 +61,7 @@ func (r *renewal) take() []*topic {
 	r.renewed += len(batch)
 	r.mu.Unlock()
 	if !hurries && len(batch) > 0 {
-		r.spread.pause(renewed)
+		r.schedule.Pause(renewed)
 	}
 	return batch
 }

@@ -15,6 +15,7 @@ import (
 	"freshet/origin/sse"
 	"freshet/relay/clients"
 	"freshet/relay/internal/interest"
+	"freshet/relay/internal/spread"
 	"freshet/ringbuf"
 )
 
@@ -311,6 +312,13 @@ func (s *Set) all() []*topic {
 // each calls do with every topic, without holding a lock.
 func (s *Set) each(do func(*topic)) {
 	for _, t := range s.all() {
+		do(t)
+	}
+}
+
+// eachInSteps is each for periodic work. It takes up to spread.Longest longer.
+func (s *Set) eachInSteps(do func(*topic)) {
+	for t := range spread.Values(s.all()) {
 		do(t)
 	}
 }

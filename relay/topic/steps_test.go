@@ -2,33 +2,38 @@ package topic
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"freshet/relay/internal/spread"
 )
 
-func TestPeriodicWorkPausesBetweenSteps(t *testing.T) {
-	for _, count := range []int{stepTopics, 2000, 20_000} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newTestSet(t, Config{})
-			for i := range count {
-				s.keep(fmt.Sprint("u/", i))
+func TestPeriodicWorkOnTopicsTakesSteps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const steps = 10
+		s := newTestSet(t, Config{})
+		for i := range steps * spread.Step {
+			s.keep(fmt.Sprint("u/", i))
+		}
+		timeOf := func(work func()) time.Duration { // virtual time passes only in pauses
+			began := time.Now()
+			work()
+			return time.Since(began)
+		}
+		want := timeOf(func() { spread.Begin(steps * spread.Step).Pause((steps - 1) * spread.Step) })
+		for name, work := range map[string]func(){
+			"expire":       func() { s.expire(time.Now()) },
+			"countMarked":  func() { s.countMarked() },
+			"countWatched": func() { s.countWatched((*topic).isDown) },
+			"Busiest":      func() { s.Busiest(1) },
+		} {
+			if got := timeOf(work); got != want {
+				t.Errorf("%s paused for %v, want %v", name, got, want)
 			}
-			began, steps, all := time.Now(), map[time.Duration]int{}, 0
-			s.eachInSteps(func(*topic) {
-				steps[time.Since(began)]++
-				all++
-			})
-			if largest := slices.Max(slices.Collect(maps.Values(steps))); all != count || largest > stepTopics {
-				t.Errorf("%d of %d topics were visited, and %d in one step", all, count, largest)
-			}
-			if took := time.Since(began); took > spreadTime || count == stepTopics && took > 0 {
-				t.Errorf("%d topics took %v", count, took)
-			}
-		})
-	}
+		}
+	})
 }
 
 func TestProofsAreRenewedInSteps(t *testing.T) {
@@ -38,37 +43,41 @@ func TestProofsAreRenewedInSteps(t *testing.T) {
 		s.logs.voucher = voucher
 		topics := proveTopics(t, s, 10_000)
 		tick := time.Now().Add(testPulse)
-		time.Sleep(testPulse + spreadTime)
+		time.Sleep(testPulse + spread.Longest)
 		synctest.Wait()
 		steps := map[time.Duration]int{}
 		for _, each := range topics {
 			steps[each.audience.proof.Load().at.Sub(tick)]++
 		}
 		for after, renewed := range steps {
-			if after < 0 || renewed > stepTopics {
+			if after < 0 || renewed > spread.Step {
 				t.Errorf("%d proofs have the time %v after the tick", renewed, after)
 			}
 		}
-		if largest := voucher.largest.Load(); largest != stepTopics {
+		if largest := voucher.largest.Load(); largest != spread.Step {
 			t.Errorf("commits waited for a question about %d logs", largest)
 		}
 	})
 }
 
-func TestALateRenewalAsksLessOften(t *testing.T) {
+// Each question has to wait on a busy relay, so small steps would delay the pulses.
+func TestALateRenewalTakesLargerSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const count = 20 * renewalBatch
+		const batches, wait = 20, 20 * time.Millisecond
 		s, _ := newPulsingSet(t)
 		voucher := new(busyVoucher)
 		s.logs.voucher = voucher
-		proveTopics(t, s, count)
-		voucher.questions.Store(0)
-		voucher.wait.Store(int64(20 * time.Millisecond))
-		time.Sleep(testPulse + time.Second)
+		topics := proveTopics(t, s, batches*renewalBatch)
+		voucher.wait.Store(int64(wait))
+		tick := time.Now().Add(testPulse)
+		time.Sleep(testPulse + (1+batches)*wait)
+		synctest.Wait()
 		voucher.wait.Store(0)
-		// Each worker begins with a small step.
-		if got, most := voucher.questions.Load(), int64(2*count/renewalBatch); got > most || voucher.largest.Load() != renewalBatch {
-			t.Errorf("%d questions about up to %d logs, want at most %d about %d", got, voucher.largest.Load(), most, renewalBatch)
+		if slices.ContainsFunc(topics, func(t *topic) bool { return t.audience.proof.Load().at.Before(tick) }) {
+			t.Error("some proofs are not renewed yet")
+		}
+		if largest := voucher.largest.Load(); largest > renewalBatch {
+			t.Errorf("commits waited for a question about %d logs", largest)
 		}
 	})
 }
