@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -92,6 +93,28 @@ func addRegions(t *testing.T, c *testCluster, delay, jitter time.Duration, log *
 	return c.relays[:3], c.relays[3:]
 }
 
+// commitThroughDetour publishes just after the link to the owner was cut. A trip between two regions takes up to trip.
+//
+// The first relay to answer carries the detour. Rarely that is one of the third region, which doubles the trips for
+// the detour's handshake and for the publish. If those outlast a publish, the publisher must repeat it once.
+func (r *relay) commitThroughDetour(t *testing.T, trip time.Duration) {
+	t.Helper()
+	const (
+		key      = "through a detour"
+		silence  = 3 * time.Second // until the link ends
+		trips    = 2*2 + 2*2 + 2   // the handshake, the publish, and the standby's copy
+		patience = 5 * time.Second
+	)
+	if silence+trips*trip > patience {
+		_, _, _, err := r.Commit(t.Context(), "t", key, 0, []ringbuf.Entry{{Body: []byte("data: " + key + "\n")}})
+		if !errors.Is(err, ErrNoOwner) {
+			must(t, err)
+			return
+		}
+	}
+	r.commitOnce(t, "t", key)
+}
+
 func testWithLatency(t *testing.T, c *testCluster, delay time.Duration) {
 	var log logRecorder
 	hubs, edges := addRegions(t, c, delay, delay/4, &log)
@@ -119,7 +142,7 @@ func testWithLatency(t *testing.T, c *testCluster, delay time.Duration) {
 	owner := c.owner("t")
 	far := edges[(slices.Index(hubs, owner)+1)%3]
 	c.net.Partition([]string{owner.Name}, []string{far.Name})
-	far.commitOnce(t, "t", "through a detour")
+	far.commitThroughDetour(t, delay+delay/4)
 	c.net.Heal()
 	time.Sleep(5 * time.Second)
 
