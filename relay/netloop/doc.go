@@ -35,7 +35,7 @@
 //
 // The connection of a mirror is the exception: its streams send by fair queueing, and its turns shrink to the path's rate (conn_mirror.go).
 //
-// Periodic work comes in steps of well under a millisecond, since events wait behind it. Between two steps of a sweep, the loop
+// Periodic work comes in steps of under a millisecond, since events wait behind it. Between two steps of a sweep, the loop
 // gives up its processor until the runtime has polled the network, so that publishers are read too.
 //
 // The loops ask the kernel about a sample of their viewers' sockets, a part at a time. That tells whether the network is congested
