@@ -176,6 +176,7 @@ quickrace: $(BIN)/testreport ## run the quick tests under the race detector
 	@CGO_ENABLED=1 RAPID_CHECKS=5 $(REPORT) -short $(GOTEST) $(RACE) -short $(LONGEST) $$(go list ./... | grep -vx $(SEQUENTIAL))
 	@CGO_ENABLED=1 $(REPORT) -short -expect TestSchedulesWithSmallBounds $(GOTEST) -race -short -run SchedulesWithSmallBounds $(SEQUENTIAL)
 	@CGO_ENABLED=1 $(REPORT) $(GOTEST) -race -run 'OneWriter|Watch|While|During|MadeOnce' ./ringbuf
+	@CGO_ENABLED=1 $(REPORT) $(GOTEST) $(RACE) -run 'ClusterKeepsNothingOfAReusedRequest' ./relay
 
 .PHONY: bench
 bench: build ## run the comparison, the load suites and the microbenchmarks (ARGS="..." passes flags to the suites)
