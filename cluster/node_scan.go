@@ -11,12 +11,12 @@ import (
 const (
 	// scanStep is how many topics a periodic question visits in one step of the protocol, for which commits wait.
 	scanStep = 512
-	// scanPatience is after how long it visits the rest at once. On a busy relay each step waits for its turn.
+	// After scanPatience, one step visits all the rest. On a busy relay, each step has to queue behind commits.
 	scanPatience = 100 * time.Millisecond
 )
 
-// scan has the loop call visit until no topic is left; see agree.Relay.CountSome. After an error, a call may
-// still be to come.
+// scan has the loop call visit until no topic is left; see agree.Relay.CountSome. After an error, the loop
+// may still call visit once, so the caller must not read what that writes.
 func (n *Node) scan(ctx context.Context, visit func(left, most int) int) (err error) {
 	began := time.Now()
 	for left := math.MaxInt; left > 0 && err == nil; {

@@ -92,7 +92,8 @@ func newEpoll() (*epoll, error) {
 		if p.asked = true; p.ready > 0 || p.failed != nil {
 			return true
 		}
-		if p.turns = 0; p.short {
+		p.turns = 0
+		if p.short {
 			p.wake()
 		}
 		return false

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// usualFields is how many lines a publisher's header has at most, with those that proxies add.
+// usualFields is enough header fields for a publisher, including those that proxies add.
 const usualFields = 24
 
 var lineEnd = []byte("\r\n")
@@ -33,12 +33,13 @@ type headerField struct {
 	values            [1]string // for Request.Header, where a handler may change it
 }
 
-// parse takes the head of a POST, without the empty line. It reports false if the request needs net/http.
+// parse takes a head that begins with "POST /", without its empty line. It reports false if the request needs net/http.
 func (r *smallRequest) parse(head []byte) bool {
 	header := r.Header
-	if clear(header); header == nil {
+	if header == nil {
 		header = http.Header{}
 	}
+	clear(header)
 	r.Request = http.Request{Method: http.MethodPost, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: header}
 	requestLine, fieldLines, _ := bytes.Cut(head, lineEnd)
 	if !r.parseRequestLine(requestLine) || !r.parseFields(fieldLines) {
@@ -55,9 +56,8 @@ func (r *smallRequest) parse(head []byte) bool {
 func (r *smallRequest) isWorthKeeping() bool { return len(r.fields) <= usualFields }
 
 func (r *smallRequest) parseRequestLine(line []byte) bool {
-	target, isPost := bytes.CutPrefix(line, []byte("POST "))
-	target, isHTTP11 := bytes.CutSuffix(target, []byte(" HTTP/1.1"))
-	if !isPost || !isHTTP11 || !bytes.HasPrefix(target, []byte("/")) || bytes.Contains(target, []byte(" ")) {
+	target, version, _ := bytes.Cut(line[len("POST "):], []byte(" "))
+	if string(version) != "HTTP/1.1" {
 		return false
 	}
 	var err error

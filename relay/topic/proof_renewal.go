@@ -80,7 +80,11 @@ func renewProofs(batch []*topic, early bool) (renewed int, next time.Time) {
 	now := newStamp(time.Now())
 	due := slices.DeleteFunc(slices.Clone(batch), func(t *topic) bool {
 		p := t.audience.proof.Load()
-		return p == nil || !early && !p.behind && now.at.Before(p.due)
+		if p == nil {
+			return true
+		}
+		canWait := !p.behind && now.at.Before(p.due)
+		return canWait && !early
 	})
 	changes := make([]proofChange, len(due))
 	for i, logsVouch := range askVoucher(due) {

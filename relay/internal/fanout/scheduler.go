@@ -75,8 +75,8 @@ func (sc *Scheduler[S]) Turn(now time.Duration, budget int) {
 // Busy reports whether a walk is under way.
 func (sc *Scheduler[S]) Busy() bool { return sc.walking.Len() > 0 }
 
-// IsBetweenSteps reports whether a sweep could go on at once. The loop need not wait until that is due, if it
-// has another way to let the network's other goroutines run.
+// IsBetweenSteps reports whether a sweep is only pausing, so that publishers can be read. The loop may end that
+// pause early, once the runtime has polled the network.
 func (sc *Scheduler[S]) IsBetweenSteps() bool { return sc.sweeps.owed > 0 }
 
 // Held returns how many parts are held back or wait for a sweep, and when the first of them is due.

@@ -9,8 +9,8 @@ import (
 const (
 	// sweepDelay lets the next event of a busy topic wake its streams, which makes the sweep unnecessary.
 	sweepDelay = 100 * time.Millisecond
-	// sweepTime is over how long sweeps are spread after that, at most. Two more turns can follow, or more if
-	// the loop is overloaded.
+	// sweepTime is the longest time over which sweeps are spread after that. They can end two turns later, or
+	// more if the loop is overloaded.
 	sweepTime = 550 * time.Millisecond
 	// stepGroups is how many groups a step marks at most. Each takes a write, and an event that arrives
 	// meanwhile waits for them all.
@@ -21,7 +21,7 @@ const (
 	// stepPause is the longest time between two steps while groups are owed. In it the loop's processor can
 	// turn to publishers.
 	stepPause = time.Millisecond
-	// longestSleep is how long a loop has had no turn when it counts as idle, unless the sweeps need more haste.
+	// longestSleep is the longest time that an idle loop sleeps during a sweep. A large sweep shortens it.
 	longestSleep = 20 * time.Millisecond
 )
 
